@@ -19,7 +19,7 @@ from vertex.scheduling import age_backoff_expression, claim_due
 # Seconds between two comparisons of a holding with peers. Most old shares are erased before the first one.
 SHORTEST_PAUSE, LONGEST_PAUSE = 4.0, 3_600.0
 # Each `Key` has its own row about a holding, so a vertex with several parties has several. The first one counts.
-_BEST_FIRST = ("lost_at", "stated_at", "-dispute", "-is_old", "-holder", "since", "id")
+_BEST_FIRST = ("lost_at", "stolen_at", "refused_at", "stated_at", "-dispute", "-is_old", "-holder", "since", "id")
 
 
 class OldQuorum(NamedTuple):
@@ -35,9 +35,14 @@ def standing() -> QuerySet[Holding]:
     return Holding.objects.filter(ended_at=None).defer("declaration")
 
 
+def awaited() -> QuerySet[Holding]:
+    """Return the holdings that still count, and that operators have not written off as lost, stolen or refused."""
+    return standing().filter(lost_at=None, stolen_at=None, refused_at=None)
+
+
 def disputed() -> QuerySet[Holding]:
-    """Return the holdings with a statement that their vertex has not signed, unless they are recorded as lost."""
-    return standing().filter(dispute__gt="", lost_at=None)
+    """Return the holdings with a statement that their vertex has not signed, unless they are written off."""
+    return awaited().filter(dispute__gt="")
 
 
 def originals() -> QuerySet[Holding]:
@@ -120,8 +125,9 @@ def keys_by_urgency(later_keys: Mapping[UUID, UUID]) -> QuerySet[Holding, dict[s
 def totals(needed: Collection[bytes] = ()) -> QuerySet[Holding, dict[str, Any]]:
     """Return the `number` of holdings and the time `oldest`, for each holder's `name`, `kind` and `state`.
 
-    The state is `lost` if operators have recorded that, `disputed`, `waiting` for a new share or its rescue backup,
-    `present` for a backup of a present share, and else `due`. A present share is listed only as `present_lost`.
+    The state is `lost`, `stolen` or `refused` if operators have recorded that, `disputed`, `waiting` for a new share
+    or its rescue backup, `present` for a backup of a present share, and else `due`. A present share is listed only as
+    `present_lost`, and a thief's copy of one as `present_stolen`.
     The state is `needed` instead of `due` in the generations `needed`, on which a key depends.
     An import counts once, and has no name while several parties may have it.
     """
@@ -129,6 +135,9 @@ def totals(needed: Collection[bytes] = ()) -> QuerySet[Holding, dict[str, Any]]:
     state = Case(
         When(is_old=False, kind=Holding.Kind.SHARE, key_absent=False, then=Value("present_lost")),
         When(lost_at__isnull=False, then=Value("lost")),
+        When(is_old=False, kind=Holding.Kind.STOLEN, then=Value("present_stolen")),
+        When(stolen_at__isnull=False, then=Value("stolen")),
+        When(refused_at__isnull=False, then=Value("refused")),
         When(dispute__gt="", then=Value("disputed")),
         When(is_old=False, kind__in=[Holding.Kind.PARKED, Holding.Kind.BACKUP], gid__in=waiting, then=Value("waiting")),
         When(is_old=False, kind__in=SHARE_COPIES, then=Value("present")),

@@ -119,7 +119,7 @@ def update_deletion_later(deletion: Deletion, fields: dict[str, Any]) -> None:
 def mark_replaced_later(key_id: UUID, *, gid: bytes, new_gid: bytes) -> None:
     """Record that `new_gid` has replaced `gid`, so that its shares are not parked. Make the key's holdings due.
 
-    A new share that is recorded as lost keeps its row, as a present share. Backups of parked shares become present too.
+    A new share that is recorded as lost keeps its row, as a present share. Copies of parked shares become present too.
     """
     query = """
         WITH kept AS (
@@ -128,8 +128,8 @@ def mark_replaced_later(key_id: UUID, *, gid: bytes, new_gid: bytes) -> None:
                    AND NOT EXISTS (SELECT FROM audit_holding AS later WHERE later.kind = 'share'
                                       AND (later.key_id, later.gid, later.party) = (new.key_id, new.gid, new.party))
                 RETURNING id),
-             rescued AS (UPDATE audit_holding AS copy SET is_old = false
-                          WHERE key_id = %s AND gid = %s AND kind = 'backup' AND is_old
+             rescued AS (UPDATE audit_holding AS copy SET is_old = false, refused_at = NULL
+                          WHERE key_id = %s AND gid = %s AND kind IN ('backup', 'stolen') AND is_old
                             AND EXISTS (SELECT FROM audit_holding AS new
                                          WHERE (new.key_id, new.gid, new.kind) = (copy.key_id, copy.gid, 'parked'))),
              unparked AS (DELETE FROM audit_holding

@@ -28,8 +28,8 @@ STATES = {
     "reshare.clean": "{subject} is finished: there is an erasure receipt for every old share",
     "reshare.aborted": "{subject} is aborted: too many holders voted against it",
     "reshare.superseded": "{subject} was superseded by another reshare",
-    "reshare.lost": "{subject} has ended: the shares that remain are recorded as lost",
-    "reshare.found": "{subject} no longer counts a share as lost",
+    "reshare.lost": "{subject} has ended: the shares that remain are written off as lost, stolen or refused",
+    "reshare.found": "{subject} no longer writes off the shares that remain",
     "reshare.alarms": "The alarms of {subject} changed from “{before}” to “{standing}”",
 }
 # What each old holder has done, according to its receipts. These precede the steps that the receipts permit.

@@ -167,6 +167,7 @@ def _bind_decisions() -> None:
     from reshare.ledger.decisions import DESTROYED
     from reshare.ledger.keystore_copies import KEYSTORE_UNCOPIED
     from reshare.ledger.losses import FOUND, LOST
+    from reshare.ledger.write_offs import REFUSED, STOLEN
     from reshare.orders.backups_decision import BackupsDestroyed
     from reshare.orders.bulk_decision import DeleteShares
     from reshare.orders.decisions import CHOICES
@@ -176,7 +177,8 @@ def _bind_decisions() -> None:
     shares = DeleteShare(), DeleteShares(), LiftBans(), LetAct(), ShareBackup(), Rescue()
     access = StartDecision(), NewApiKey(), OperatorGroups(), RemovePasskeys()
     policies = *CALLS, PolicyOfKey(), PolicyOfUser(), RemoveRule(), ChangeSchedule(), TokenDecimals()
-    reshares = *CHOICES.values(), PlannedMove(), BackupsDestroyed(), DESTROYED, LOST, FOUND, KEYSTORE_UNCOPIED
+    reshares = *CHOICES.values(), PlannedMove(), BackupsDestroyed()
+    ledger = DESTROYED, LOST, FOUND, STOLEN, REFUSED, KEYSTORE_UNCOPIED
     peers = AcceptPeer(), AcceptPeers(), ResumePeer(), NewKey(), MakeKit(), EnrolCustodian()
-    for decision_kind in (*shares, *access, *policies, *reshares, *peers, *orders.KINDS):
+    for decision_kind in (*shares, *access, *policies, *reshares, *ledger, *peers, *orders.KINDS):
         register(decision_kind)

@@ -157,7 +157,7 @@ class Reshare(models.Model):
     erased_at = models.DateTimeField(null=True)
     completed_at = models.DateTimeField(null=True)
     clean_at = models.DateTimeField(null=True)
-    # The time since which all old or parked shares that remain are recorded as lost (reshare.engine.losses).
+    # The time since which all old or parked shares that remain are written off (reshare.engine.losses).
     lost_at = models.DateTimeField(null=True)
     # The time from which this party needs no more receipts about the attempt.
     ended_at = models.DateTimeField(null=True)

@@ -2,7 +2,7 @@
 
 The exit status is 0 if every key is settled, and the given cards name all parties. It is 1 if not, or if the file is
 forged. It is 2 if nothing was checked, because the file or a card can't be read, or the file has a newer format.
-Instead of 0, it is 5 if erased shares may survive in copies of enough keystores, else 4 if shares are recorded as lost
+Instead of 0, it is 5 if erased shares may survive in copies of enough keystores, else 4 if shares are written off
 and are too few to sign, and else 3 if a recovery kit stands.
 """
 

@@ -22,7 +22,7 @@ def state_changed(row: Reshare, state: str) -> None:
 
 
 def loss_changed(row: Reshare, state: str, *, is_lost: bool) -> None:
-    """Send the webhook event that all shares that a reshare has left are recorded as lost, or no longer are."""
+    """Send the webhook event that all shares that a reshare has left are written off, or no longer are."""
     data = {**_about(row), "role": row.role, "state": str(state)}
     announce("reshare.lost" if is_lost else "reshare.found", user_id=row.user_id, data=data)
 

@@ -12,8 +12,8 @@ from mpc.identity import encode_keygen_id
 class Holding(models.Model):
     """One party's old share, new share that is not in use, or copies of one kind, of the generation `gid`.
 
-    It counts until a signature of that party ends it: a receipt or a declaration. A holding that operators have
-    recorded as lost with its vertex still counts.
+    It counts until a signature of that party ends it: a receipt or a declaration. Operators can write it off as lost,
+    stolen or refused. It then still counts, but its erasure is no longer awaited. Nothing ends a thief's copy.
     """
 
     class Kind(models.TextChoices):
@@ -23,6 +23,7 @@ class Holding(models.Model):
         RESTORED = "restored", "share restored from a backup"
         EXPORT = "export", "whole key, exported"
         IMPORT = "import", "whole key, imported"
+        STOLEN = "stolen", "thief's copy of a share"
 
     class Dispute(models.TextChoices):
         """The state of a holding about which a statement was signed in its party's name, but not by its vertex."""
@@ -48,6 +49,8 @@ class Holding(models.Model):
     since = models.DateTimeField()
     ended_at = models.DateTimeField(null=True)
     lost_at = models.DateTimeField(null=True)
+    stolen_at = models.DateTimeField(null=True)
+    refused_at = models.DateTimeField(null=True)  # its holder refuses to erase it
     stated_at = models.DateTimeField(null=True)  # operators have stated a destruction, which a worker must still sign
     dispute = models.CharField(max_length=8, choices=Dispute.choices, db_default="", blank=True)
     key_absent = models.BooleanField(default=False, db_default=False)  # its data key was missing at the erasure
@@ -83,6 +86,11 @@ class Holding(models.Model):
     def is_present_share(self) -> bool:
         """True for a share that is not replaced or deleted. It has a row only while it is recorded as lost."""
         return self.kind == self.Kind.SHARE and not self.is_old and not self.key_absent
+
+    @property
+    def is_written_off(self) -> bool:
+        """True if operators have recorded it as lost, stolen or refused. `audit.holdings.awaited` has the others."""
+        return bool(self.lost_at or self.stolen_at or self.refused_at)
 
     @property
     def label(self) -> str:

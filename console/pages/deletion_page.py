@@ -41,6 +41,8 @@ _FATES = {
     OldShare.ABSENT: "may still exist, because its data key was missing",
     OldShare.KEPT: "was not erased by this reshare",
     OldShare.LOST: "is recorded as lost",
+    OldShare.STOLEN: "is recorded as stolen",
+    OldShare.REFUSED: "may still exist, because its holder refuses to erase it",
     OldShare.DISPUTED: "may still exist",
 }
 _RECORD_LOSS_FIRST = (

@@ -37,6 +37,7 @@ from reshare.ledger.kits import NOTICE, lapsing_kits, shares_with_kits
 from reshare.ledger.losses import FOUND, LOST
 from reshare.ledger.selectors import KeyLedger, keystore_copies_of, kits_of, ledgers_of, ledgers_of_keys, rejoined_keys
 from reshare.ledger.survival import Condition, Survival
+from reshare.ledger.write_offs import REFUSED, STOLEN
 from reshare.models import Reshare, ShareReport
 from reshare.orders.decisions import Discard
 from reshare.possession.messages import ShareState
@@ -46,6 +47,7 @@ from vertex.kits.custodians import fingerprint
 
 PAGE = "keys"  # the query's parameter for the page of keys
 _SHOWN, _READ = 10, 1_000  # keys
+_AFTER_THEFT = "Replace its holder, or have it renew its identity. Then have the old backups destroyed"
 _TITLES = {
     "present": "Current shares",
     "waiting": "Pending new shares",
@@ -116,6 +118,8 @@ def verdict_of(ledger: KeyLedger, needed: Sequence[NeededShares]) -> tuple[str, 
         return "An old quorum could still sign. Have these shares and copies destroyed, or move the funds.", "bad"
     if exposure.has_whole_key:
         return "A copy of the whole key could sign. A reshare doesn't revoke it.", "bad"
+    if any(row.kind == Holding.Kind.STOLEN and not row.is_old for row in exposure.holdings):
+        return f"A current share was stolen. {_AFTER_THEFT}.", "bad"
     quorums = {generation.state: generation for generation in exposure.generations if generation.is_quorum}
     sentences = ["The custodians of a recovery kit could sign, and no reshare revokes that."] if ledger.kits else []
     if "present" in quorums and any(row.lost_at for row in quorums["present"].holdings):
@@ -138,8 +142,8 @@ def verdict_of(ledger: KeyLedger, needed: Sequence[NeededShares]) -> tuple[str, 
         )
     if sentences:
         return " ".join(sentences), tone
-    if any(row.is_old and row.lost_at is None for row in exposure.holdings):
-        advice = "Ask their holders to erase them. If a company's vertex is gone for good, record it as lost."
+    if any(row.is_old and not row.is_written_off for row in exposure.holdings):
+        advice = "Ask their holders to erase them. If a company refuses, or its vertex is gone for good, record that."
         return f"Old shares or backups remain, but too few to sign. {advice}", "busy"
     if exposure.generations:
         return "Other shares or backups exist, but too few to sign.", "busy"
@@ -150,7 +154,7 @@ def _is_routine(ledger: KeyLedger) -> bool:
     """Return whether a key's only entries are the pending new shares of a reshare."""
     rows = ledger.exposure.holdings
     is_pending = all(generation.state == "waiting" for generation in ledger.exposure.generations)
-    are_plain = all(row.kind == Holding.Kind.PARKED and not (row.lost_at or row.dispute) for row in rows)
+    are_plain = all(row.kind == Holding.Kind.PARKED and not (row.is_written_off or row.dispute) for row in rows)
     return is_pending and are_plain and not (ledger.kits or ledger.keystore_copies)
 
 
@@ -231,12 +235,14 @@ def _actions(rows: Collection[Holding], needed: Iterable[NeededShares]) -> dict[
     lost = {bytes(row.party) for row in rows if row.lost_at is not None}
     # The backup of a present share doesn't invite the record before its vertex is lost.
     is_offered = {row.place: row.id for row in rows if row.is_old or row.is_whole_key or bytes(row.party) in lost}
-    for kind in (DESTROYED, LOST, FOUND):
-        listed = is_offered if kind is LOST else {row.place: row.id for row in rows}
+    is_stealable = {row.place: row.id for row in rows if row.is_old or row.kind == Holding.Kind.BACKUP}
+    for kind in (DESTROYED, LOST, FOUND, REFUSED, STOLEN):
+        listed = {LOST.name: is_offered, STOLEN.name: is_stealable}.get(kind.name, {row.place: row.id for row in rows})
         for row in kind.candidates().filter(origin__in={row.origin for row in rows}):
             if (pk := listed.get(row.place)) is not None:
                 # After a rejoin, one of a share's two rows may be lost. It then counts as lost, so offer only FOUND.
-                found[pk].pop(LOST.name, None)
+                if kind is FOUND:
+                    found[pk].pop(LOST.name, None)
                 found[pk][kind.name] = Action(kind.title, decision_url(kind.name, str(pk)))
     parked = {(bytes(row.party), bytes(row.gid)): row.id for row in rows if row.kind == Holding.Kind.PARKED}
     aborted = Reshare.objects.filter(new_gid__in=[gid for _, gid in parked], new_share__state=KeyShare.State.PARKED)
@@ -346,6 +352,9 @@ def _advice_after_abort(row: Reshare) -> str:
 
 def _copy_alarms(kept: Collection[bytes]) -> Iterator[tuple[str, str, datetime]]:
     """Yield the title, the advice and the start of each alarm about copies, other than those of the `kept` shares."""
+    stolen = holdings.standing().filter(kind=Holding.Kind.STOLEN, is_old=False)
+    if (thefts := stolen.aggregate(keys=Count("gid", distinct=True), since=Min("since")))["keys"]:
+        yield f"A current share of {counted(thefts['keys'], 'key')} was stolen", _AFTER_THEFT, thefts["since"]
     if (disputed := holdings.disputed().order_by("since").first()) is not None:
         title = "A statement about a share or copy was signed by someone other than its vertex"
         yield title, "Somebody has read a backup. Remove its holder from the quorum, or move the funds", disputed.since

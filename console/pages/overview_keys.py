@@ -20,7 +20,7 @@ from reshare.status.phases import Phase
 ALARMS: dict[str, str] = {
     Alarm.HUNG: "this reshare is stuck without a result",
     Alarm.DELETIONS_OVERDUE: (
-        "old shares should have been erased by now: ask for their vertices to be started, or record them as lost here"
+        "old shares should have been erased by now: ask for their vertices to be started, or record a loss or refusal"
     ),
     Alarm.EQUIVOCATION: "a holder signed statements that contradict each other",
     Alarm.RESTORED: (

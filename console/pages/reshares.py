@@ -148,7 +148,7 @@ class ReshareAdmin(GrowingAdmin):
     def state_badge(self, row: Reshare) -> SafeString:
         if row.lost_at is None:
             return badge(row.state, _TONES[row.state])
-        return phase_badge(LOST) if row.completed_at else badge("aborted, unused share lost", "gone")
+        return phase_badge(LOST) if row.completed_at else badge("aborted, unused share written off", "gone")
 
     @display(description="alarms")
     def alarm_badges(self, row: Reshare) -> SafeString | str:

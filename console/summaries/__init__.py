@@ -43,6 +43,8 @@ def register_summarisers() -> None:
     register("keystore_uncopied", holdings.uncopied_summary)
     register("vertex_lost", holdings.lost_summary)
     register("vertex_found", holdings.found_summary)
+    register("share_stolen", holdings.stolen_summary)
+    register("erasure_refused", holdings.refused_summary)
     register("speed_up_payment", payment_orders.speed_up_summary, load=payment_orders.load_orders)
     register("cancel_payment", payment_orders.cancel_summary, load=payment_orders.load_orders)
     register("share_backup", shares.backup_summary)

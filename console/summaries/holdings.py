@@ -58,6 +58,20 @@ def found_summary(case: Case) -> Summary:
     return Summary(wish, final, facts=_facts(case), ids=_ids(case), replaces=_REPLACED)
 
 
+def stolen_summary(case: Case) -> Summary:
+    """Return the summary of the decision that a thief has shares."""
+    wish = format_html("record {} at {} as stolen", _what(case), _holder(case))
+    final = "This can't be taken back, and no erasure ends it."
+    return Summary(wish, final, facts=_facts(case), ids=_ids(case), replaces=_REPLACED)
+
+
+def refused_summary(case: Case) -> Summary:
+    """Return the summary of the decision that a holder refuses to erase."""
+    wish = format_html("record that {} refuses to erase {}", _holder(case), _what(case))
+    final = "You will get no more alarms about these erasures, unless enough old shares remain to sign."
+    return Summary(wish, final, facts=_facts(case), ids=_ids(case), replaces=_REPLACED)
+
+
 def _holder(case: Case) -> Text:
     return vertex_label(_names(case).get(case.statement["holdings"][0]["party"]))
 

@@ -34,7 +34,8 @@ STOPPING = _by_kind(
             plan.ended""",
         "A stop is forgotten, or the checks that operators made before the start.": "vertex.started vertex.stopped",
         "A share or a whole key has a copy outside, and the log doesn't show who has it.": """
-            share.exported share.restored key.exported export.done import.requested kit.released kit.downloaded""",
+            share.exported share.restored key.exported export.done import.requested kit.released kit.downloaded
+            holding.stolen""",
         "A share signs again if no worker had erased it yet.": "share.deletion_asked",
         "A party that cheated may be trusted again.": "pair.banned receipts.conflict",
         "A name on which approvers or programs rely means something else again.": """

@@ -142,15 +142,17 @@ def upsert_held_shares_later(
 
     `generation` has the first five columns of `_HOLDING`. The rows with the `gid` that it `replaces` are deleted.
     A holding counts again if this vertex has its share, or if a receipt had ended it and its party is in `stored`.
-    One that is not old, or ends within `pause` seconds, is never due. Backups of new shares are old when these are.
+    One that is not old, or ends within `pause` seconds, is never due. Backups of new shares are old when these are,
+    and so is a thief's copy of any share.
     """
     query = f"""
         WITH new (key_id, gid, origin, threshold, is_old) AS (
                  VALUES (%s::uuid, %s::bytea, %s::bytea, %s::int, %s::bool)),
              replaced AS (DELETE FROM audit_holding WHERE key_id = (SELECT key_id FROM new) AND gid = %s),
              rescued AS (UPDATE audit_holding AS copy SET is_old = new.is_old FROM new
-                          WHERE (copy.key_id, copy.gid, copy.kind) = (new.key_id, new.gid, 'backup')
-                            AND new.gid <> new.origin AND copy.is_old <> new.is_old)
+                          WHERE (copy.key_id, copy.gid) = (new.key_id, new.gid) AND copy.is_old <> new.is_old
+                            AND CASE WHEN new.gid <> new.origin THEN copy.kind IN ('backup', 'stolen')
+                                     ELSE copy.kind = 'stolen' AND new.is_old END)
         INSERT INTO audit_holding AS known ({_HOLDING})
         SELECT new.*, party, %s, %s, ended_at, gen_random_uuid(), now(),
                CASE WHEN ended_at IS NULL AND is_old THEN now() + %s * interval '1 second' END
@@ -185,7 +187,7 @@ def upsert_declared(generation: Sequence[Any], row: Holding, *, is_own: bool) ->
                 %s, %s, %s, %s, gen_random_uuid(), now(), now(), %s, %s, %s, %s, %s)
         ON CONFLICT (key_id, gid, party, kind) DO UPDATE
            SET since = excluded.since, ended_at = excluded.ended_at, count = excluded.count, stated_at = NULL,
-               declaration = excluded.declaration, lost_at = NULL,
+               declaration = excluded.declaration, lost_at = NULL, stolen_at = NULL,
                serial = CASE WHEN excluded.declaration IS NULL THEN known.serial ELSE excluded.serial END,
                is_old = known.is_old OR excluded.is_old, changed_at = now(), due_at = now(),
                dispute = CASE WHEN excluded.ended_at IS NULL AND excluded.dispute = '' THEN known.dispute

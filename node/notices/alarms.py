@@ -69,7 +69,7 @@ _ABOUT_WAITING = ("hung", "deletions_overdue", *HOLDING_ALARMS.values())  # the 
 _ADVICE = {
     "root_key_lost": f" {RESCUE}",
     "unrecoverable": f" {ADD_RECOVERY}",
-    "deletions_overdue": " Ask the holders to start their vertices, or record the shares as lost.",
+    "deletions_overdue": " Ask the holders to start their vertices, or record a loss or a refusal to erase.",
     "share_missing": " Keep the old shares' backups.",
     "old_shares_lost": " Keep the new shares. The reshare's page says who reports each loss, and what you can do.",
     "own_missing": " Repair the keystore, or ask the other holders to reshare these keys.",

@@ -346,7 +346,7 @@ class RefreshedAnswer(KeyIdAnswer):
         "restored copy was erased, until that holder's operators state that the original is destroyed.",
     )
     old_shares_lost = serializers.BooleanField(
-        required=False, help_text="Whether all remaining old shares are recorded as lost."
+        required=False, help_text="Whether all remaining old shares are written off as lost, stolen or refused."
     )
     awaited = serializers.ListField(
         child=serializers.CharField(),

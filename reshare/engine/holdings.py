@@ -12,7 +12,7 @@ from functools import partial
 from uuid import UUID
 
 from audit import declarations
-from audit.holdings import standing
+from audit.holdings import awaited, standing
 from audit.models import Holding
 from audit.queries import mark_replaced_later
 from keys.models import KeyShare
@@ -72,19 +72,19 @@ def _has_released_deal(row: Reshare, state: Reshare.State) -> bool:
 
 
 def awaits_failures(row: Reshare, snapshot: Snapshot) -> bool:
-    """Return whether a party that is not lost may have a new share of an attempt without a description.
+    """Return whether a party that is not written off may have a new share of an attempt without a description.
 
     Only the attempt's room can bring that party's FAILED, because letters and files need the description.
     """
     if row.new_gid is not None:
         return False
-    listed = standing().filter(key_id=row.identity_id, gid=row.rid, lost_at=None).values_list("party", flat=True)
+    listed = awaited().filter(key_id=row.identity_id, gid=row.rid).values_list("party", flat=True)
     return bool(parties_with_new_shares(bytes(row.rid or b""), map(bytes, listed), snapshot.signed))
 
 
 def has_parked_shares(row: Reshare) -> bool:
-    """Return whether a holder of a described attempt may still have its new share, and is not recorded as lost."""
-    parked = standing().filter(key_id=row.identity_id, gid=row.new_gid, kind=Holding.Kind.PARKED, lost_at=None)
+    """Return whether a holder of a described attempt may still have its new share, and is not written off."""
+    parked = awaited().filter(key_id=row.identity_id, gid=row.new_gid, kind=Holding.Kind.PARKED)
     return row.new_gid is not None and parked.exists()
 
 

@@ -1,4 +1,4 @@
-"""The end of an attempt whose last old or parked shares operators have recorded as lost.
+"""The end of an attempt whose last old or parked shares operators have written off as lost, stolen or refused.
 
 The attempt's `state` stays `complete` or `aborted`, because it follows from receipts alone. `lost_at` marks this end.
 """
@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from audit import services as audit
 from audit.holdings import standing
-from audit.losses import lost_among
+from audit.losses import lost_among, written_off_among
 from audit.models import Deletion, Holding
 from keys.models import Receipt
 from keys.receipts import signed
@@ -24,7 +24,7 @@ _CHECKED, _WOKEN = 500, 100  # the most lost attempts that one sweep checks, and
 
 
 class Losses(NamedTuple):
-    """An attempt's lost `parties`. `is_final` if old or parked shares remain, and all of them are lost."""
+    """An attempt's lost `parties`. `is_final` if old or parked shares remain, and all of them are written off."""
 
     parties: Set[bytes] = frozenset()
     is_final: bool = False
@@ -43,8 +43,8 @@ def losses_of(row: Reshare, state: Reshare.State, unerased: Set[bytes], snapshot
             for holding in new
             if (holding.key_id, holding.kind) == (row.identity_id, Holding.Kind.PARKED)
         }
-        return Losses(lost_among(new), bool(parked) and parked <= lost_among(new))
-    is_final = state == Reshare.State.COMPLETE and bool(unerased) and unerased <= lost_among(old)
+        return Losses(lost_among(new), bool(parked) and parked <= written_off_among(new))
+    is_final = state == Reshare.State.COMPLETE and bool(unerased) and unerased <= written_off_among(old)
     # A party that has erased a restored copy is back, although its original stays lost.
     return Losses((lost_among(old) & unerased) | lost_among(new), is_final and not snapshot.view.old_key)
 
@@ -99,14 +99,19 @@ def outdated_lost_attempts(gid: bytes | None) -> list[Reshare]:
 def _old_shares_are_lost(
     row: Reshare, holdings: Sequence[Holding], receipts: Sequence[signed.Receipt], erased: dict[bytes, bool]
 ) -> bool:
-    """Return whether old shares remain, all are lost, and the deletion table (`erased`) shows each DELETED."""
+    """Return whether old shares remain, all are written off, and the deletion table (`erased`) shows each DELETED."""
     shares = (held for held in holdings if (held.key_id, held.kind) == (row.identity_id, Holding.Kind.SHARE))
     left = {bytes(held.party) for held in shares if not erased.get(bytes(held.party))}
     awaited = left | {party for party, is_erased in erased.items() if not is_erased}
-    return bool(left) and left <= lost_among(holdings) and not deletions_of(bytes(row.gid or b""), awaited, receipts)
+    return (
+        bool(left)
+        and left <= written_off_among(holdings)
+        and not deletions_of(bytes(row.gid or b""), awaited, receipts)
+    )
 
 
 def _new_shares_are_lost(row: Reshare, holdings: Sequence[Holding], receipts: Sequence[signed.Receipt]) -> bool:
-    """Return whether parked shares remain, all are lost, and no receipt shows that one was never stored."""
-    left = {bytes(held.party) for held in holdings if (held.key_id, held.origin) == (row.identity_id, row.gid)}
-    return bool(left) and left <= parties_with_new_shares(bytes(row.rid or b""), lost_among(holdings), receipts)
+    """Return whether parked shares remain, all are written off, and no receipt shows that one was never stored."""
+    about = (held for held in holdings if held.kind != Holding.Kind.STOLEN)
+    left = {bytes(held.party) for held in about if (held.key_id, held.origin) == (row.identity_id, row.gid)}
+    return bool(left) and left <= parties_with_new_shares(bytes(row.rid or b""), written_off_among(holdings), receipts)

@@ -31,7 +31,7 @@ class FoundAttempt(NamedTuple):
     deletion_state: str | None  # state of this party's row in the deletion table, if it has one
     now: datetime  # time of the database server
     has_orders: bool  # whether this party has a `SharingOrder` about the attempt's generation
-    has_losses: bool  # whether operators have recorded a holding of its old or new generation as lost
+    has_losses: bool  # whether operators have written off a holding of its old or new generation
     held: str | None  # `Deletion.held` of this party's row
     has_proofs: bool  # whether it has a challenge, or a report about a new share
     has_old_proofs: bool  # whether the old holders are being challenged, or one has reported that its share is gone
@@ -46,7 +46,8 @@ def attempts_of_each(shares: Sequence[tuple[bytes, bytes]]) -> list[list[FoundAt
                EXISTS (SELECT FROM reshare_sharingorder AS given
                         WHERE given.identity_id = identity.id AND given.gid = attempt.gid),
                EXISTS (SELECT FROM audit_holding AS held WHERE origin IN (attempt.gid, attempt.new_gid)
-                          AND held.lost_at IS NOT NULL AND held.ended_at IS NULL),
+                          AND coalesce(held.lost_at, held.stolen_at, held.refused_at) IS NOT NULL
+                          AND held.ended_at IS NULL),
                deletion.held,
                EXISTS (SELECT FROM reshare_proofchallenge WHERE subject = attempt.digest AND identity_id = identity.id)
                OR EXISTS (SELECT FROM reshare_sharereport AS report WHERE report.gid = attempt.new_gid),

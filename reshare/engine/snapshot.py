@@ -56,7 +56,7 @@ class Snapshot:
     old_share: KeyShare | None
     now: datetime  # time of the database server when the snapshot was taken
     signed: Sequence[receipts.Receipt] = ()  # the receipts of `view` with their bodies, and some that don't count
-    has_losses: bool = False  # whether a party of an attempt is recorded as lost
+    has_losses: bool = False  # whether a party of an attempt is recorded as lost, robbed or refusing
     checks: dict[bytes, dict[bytes, ShareCheck]] = field(default_factory=dict)  # of read-backs, by `gid` and party
     # The following are by `rid`, and only for attempts in which the new holders' proofs matter now.
     holders: dict[bytes, list[ShareHolder]] = field(default_factory=dict)

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
+from audit.losses import SHARES
 from audit.models import Holding
 from keys.erasures.facts import Claim
 from keys.erasures.selectors import claims_about
@@ -216,10 +217,14 @@ def doubtful_among(receipts: Sequence[Receipt], expected: Mapping[bytes, str]) -
 
 def _old_share(row: Reshare, conduct: Conduct, held: Sequence[Holding]) -> OldShare:
     """Return the state of an old share. `held` are the ledger's entries about it, which overrule a receipt."""
-    shares = [holding for holding in held if holding.kind not in Holding.COPIES]
+    shares = [holding for holding in held if holding.kind in SHARES]
     standing = [holding for holding in shares if holding.ended_at is None]
     if any(holding.lost_at for holding in standing):
         return OldShare.LOST
+    if any(holding.stolen_at for holding in standing):
+        return OldShare.STOLEN
+    if any(holding.refused_at for holding in standing):
+        return OldShare.REFUSED
     if conduct.erasure is None:
         return _UNERASED.get(row.state, OldShare.PENDING)
     if any(holding.dispute for holding in standing):

@@ -61,6 +61,8 @@ class OldHolderAnswer(serializers.Serializer[Any]):
             absent="Its data key was missing when it had to be erased, so it may still exist.",
             kept="The reshare ended without erasing it.",
             lost="Operators have recorded it as lost.",
+            stolen="Operators have recorded it as stolen.",
+            refused="Operators have recorded that the holder refuses to erase it.",
             disputed="The erasure receipt may be forged.",
         ),
     )
@@ -130,7 +132,7 @@ class TimelineEntryAnswer(serializers.Serializer[Any]):
             erased="A holder signed a receipt for its old share's erasure. `old_share` has the result.",
             completed="The new shares can sign.",
             cancelled="Too many holders voted against.",
-            lost="All remaining shares were recorded as lost.",
+            lost="All remaining shares were written off as lost, stolen or refused.",
             memory_cleared="This vertex's old share is gone from its workers' memory.",
             snapshots_unreadable="It is unreadable in earlier disk snapshots.",
             uncopied="Its operators have declared that no copy of the keystore contains it.",

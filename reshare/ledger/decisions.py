@@ -46,7 +46,7 @@ class HoldingDecision(DecisionKind):
         """Return the holdings about which operators can decide now."""
 
     @abstractmethod
-    def apply(self, rows: list[Holding]) -> None:
+    def apply(self, rows: list[Holding], decision: Decision) -> None:
         """Make the change."""
 
     def of_holders(self) -> QuerySet[Holding]:
@@ -77,7 +77,7 @@ class HoldingDecision(DecisionKind):
         rows = self.holdings(decision.subject, lock=False)
         if _statement(rows) != decision.statement:
             raise FactsChanged
-        self.apply(rows)
+        self.apply(rows, decision)
 
 
 def first_holdings(rows: QuerySet[Holding], limit: int = AT_ONCE, *, lock: bool) -> list[Holding]:
@@ -131,7 +131,7 @@ class CopiesDestroyed(HoldingDecision):
     meaning = (
         "This vertex will sign a statement that these copies no longer exist, and the key's other holders will rely "
         "on it. Remember to check tapes, snapshots and mailboxes. A stolen or missing keystore doesn't count as "
-        "destroyed: record it as lost instead."
+        "destroyed: record it as stolen or lost instead."
     )
     done = "Destruction recorded. This vertex will sign the statement and send it to its peers."
     condition = "confirm that every one of these copies is destroyed"
@@ -152,8 +152,8 @@ class CopiesDestroyed(HoldingDecision):
         return standing().filter(Exists(signs), kinds, ~must_wait, stated_at=None)
 
     def of_holders(self) -> QuerySet[Holding]:
-        """Leave out the shares in an earlier keystore, because a statement about backups doesn't cover them."""
-        return super().of_holders().exclude(kind__in=SHARES)
+        """Leave out stolen backups and the shares in an earlier keystore, because such a statement can't cover them."""
+        return super().of_holders().filter(stolen_at=None).exclude(kind__in=SHARES)
 
     def condition_for(self, rows: list[Holding]) -> str:
         if rows[0].key_absent:
@@ -164,7 +164,7 @@ class CopiesDestroyed(HoldingDecision):
             )
         return self.condition
 
-    def apply(self, rows: list[Holding]) -> None:
+    def apply(self, rows: list[Holding], decision: Decision) -> None:
         state_destroyed(rows)
 
 

@@ -17,7 +17,7 @@ from django.db.models.functions import Now
 from audit.declarations import WHOLE_KEY
 from audit.holdings import originals, standing
 from audit.losses import SHARES
-from audit.models import Deletion, Holding
+from audit.models import Decision, Deletion, Holding
 from keys import clock
 from keys.models import KeyShare, PartyIdentity
 from keys.names import verified_names
@@ -29,7 +29,7 @@ from vertex.errors import ApiError
 
 # An own party can have had a share at another vertex, before or after a restore. Only that one can be lost.
 _IS_OWN_COPY = Exists(PartyIdentity.objects.filter(public=OuterRef("party"))) & Q(kind__in=Holding.COPIES)
-_IS_HERE = Exists(KeyShare.objects.filter(identity__public=OuterRef("party"), gid=OuterRef("gid"), erased_at=None))
+IS_HERE = Exists(KeyShare.objects.filter(identity__public=OuterRef("party"), gid=OuterRef("gid"), erased_at=None))
 _UNKNOWN = (
     "no verified holder has this name. Check the spelling. If the name was only reported by another vertex, use the "
     "party's keygen ID instead, or go to the key's page in the console"
@@ -49,7 +49,7 @@ class VertexLost(HoldingDecision):
     refusal = "this is not an outstanding share or copy at another vertex, or it is already recorded as lost"
 
     def candidates(self) -> QuerySet[Holding]:
-        return standing().filter(~_IS_OWN_COPY, ~_IS_HERE, lost_at=None)
+        return standing().filter(~_IS_OWN_COPY, ~IS_HERE, lost_at=None).exclude(kind=Holding.Kind.STOLEN)
 
     def of_holders(self) -> QuerySet[Holding]:
         """Leave out whole keys and the backups of present shares, because people keep them outside the vertex."""
@@ -62,11 +62,13 @@ class VertexLost(HoldingDecision):
                 return super().holdings(subject, lock=lock)
             parties, rows = {bytes(share.party): share.holder}, self.candidates().filter(kind__in=SHARES)
         else:
-            parties, rows = _parties_of(subject.removeprefix(HOLDER)), self.of_holders()
-        present = [*_present_shares(parties, lock=lock), *_replaced_shares(parties)][:AT_ONCE]
+            parties, rows = parties_of(subject.removeprefix(HOLDER)), self.of_holders()
+        own = set(map(bytes, PartyIdentity.objects.filter(public__in=list(parties)).values_list("public", flat=True)))
+        others = {party: name for party, name in parties.items() if party not in own}
+        present = [*present_shares(others, without=Holding.Kind.SHARE, lock=lock), *_replaced_shares(others)][:AT_ONCE]
         return [*present, *first_holdings(rows.filter(party__in=list(parties)), AT_ONCE - len(present), lock=lock)]
 
-    def apply(self, rows: list[Holding]) -> None:
+    def apply(self, rows: list[Holding], decision: Decision) -> None:
         unsaved = [row for row in rows if row._state.adding]
         for row in unsaved:
             row.since = clock.now()
@@ -91,14 +93,14 @@ class VertexFound(HoldingDecision):
 
     def holdings(self, subject: str, *, lock: bool) -> list[Holding]:
         if subject.startswith(HOLDER):
-            rows = self.candidates().filter(party__in=list(_parties_of(subject.removeprefix(HOLDER))))
+            rows = self.candidates().filter(party__in=list(parties_of(subject.removeprefix(HOLDER))))
         elif (share := _share_of_vertex(self.candidates(), subject)) is not None:
             rows = self.candidates().filter(party=share.party, kind__in=SHARES)
         else:
             return super().holdings(subject, lock=lock)
         return first_holdings(rows, lock=lock)
 
-    def apply(self, rows: list[Holding]) -> None:
+    def apply(self, rows: list[Holding], decision: Decision) -> None:
         found = Holding.objects.filter(id__in=[row.id for row in rows])
         found.filter(kind=Holding.Kind.SHARE, is_old=False, key_absent=False).delete()
         found.update(lost_at=None)
@@ -113,7 +115,7 @@ def _share_of_vertex(rows: QuerySet[Holding], subject: str) -> Holding | None:
     return rows.filter(id=UUID(subject), kind__in=SHARES).exclude(id__in=originals().values("id")).first()
 
 
-def _parties_of(holder: str) -> dict[bytes, str]:
+def parties_of(holder: str) -> dict[bytes, str]:
     """Return the parties of a vertex or the party with a keygen id, each with its verified name or empty text.
 
     Raise ApiError if no holder has this name.
@@ -131,22 +133,19 @@ def _parties_of(holder: str) -> dict[bytes, str]:
     return {bytes.fromhex(party): name for party, name in names.items() if name == holder}
 
 
-def _present_shares(parties: dict[bytes, str], *, lock: bool) -> list[Holding]:
-    """Return an unsaved holding for each present share of these parties that has none.
+def present_shares(parties: dict[bytes, str], *, without: Holding.Kind, lock: bool) -> list[Holding]:
+    """Return an unsaved holding for each present share of these parties that has none of the kind `without`.
 
     With `lock`, lock this vertex's shares of the same generations, so that no reshare replaces them meanwhile.
     """
-    own = PartyIdentity.objects.filter(public__in=list(parties)).values_list("public", flat=True)
-    others = {party.hex() for party in parties.keys() - set(map(bytes, own))}
-    listed = Holding.objects.filter(party__in=list(parties), kind=Holding.Kind.SHARE).values_list(
-        "key_id", "gid", "party"
-    )
+    wanted = {party.hex() for party in parties}
+    listed = Holding.objects.filter(party__in=list(parties), kind=without).values_list("key_id", "gid", "party")
     known = {(key_id, bytes(gid), bytes(party)) for key_id, gid, party in listed}
     in_use = KeyShare.objects.filter(state__in=KeyShare.SIGNING).order_by("created_at")
     found = [
         (share, party)
         for share in in_use.only("identity", "gid", "threshold", "parties", "created_at")
-        for party in map(bytes.fromhex, sorted(others.intersection(share.parties)))
+        for party in map(bytes.fromhex, sorted(wanted.intersection(share.parties)))
         if (share.identity_id, bytes(share.gid or b""), party) not in known
     ][:AT_ONCE]
     if lock:
@@ -157,7 +156,7 @@ def _present_shares(parties: dict[bytes, str], *, lock: bool) -> list[Holding]:
 
 
 def _unsaved(share: KeyShare, party: bytes, holder: str) -> Holding:
-    """Return the holding of another party's present share. It is the same for each operator that decides about it."""
+    """Return the holding of a party's present share. It is the same for each operator that decides about it."""
     return Holding(
         id=uuid5(share.id, party.hex()),
         key_id=share.identity_id,
@@ -185,8 +184,7 @@ def _replaced_shares(parties: dict[bytes, str]) -> Iterator[Holding]:
 
     This needs no lock, because a completion makes the holding old, whichever of the two is stored first.
     """
-    own = PartyIdentity.objects.filter(public__in=list(parties)).values_list("public", flat=True)
-    others = {party.hex() for party in parties.keys() - set(map(bytes, own))}
+    others = {party.hex() for party in parties}
     attempts = _without_old_share().filter(old_parties__has_any_keys=sorted(others)).defer("hellos")
     listed = Holding.objects.filter(gid__in=attempts.values("gid"), party__in=list(parties), kind=Holding.Kind.SHARE)
     known = {(key_id, bytes(gid), bytes(party)) for key_id, gid, party in listed.values_list("key_id", "gid", "party")}

@@ -272,7 +272,7 @@ def _holding(row: Holding, ledger: KeyLedger) -> dict[str, Any]:
         "reported_by": reported and reported.reporter,
         "here": bytes(row.party) in {bytes(ledger.share.identity.public), *ledger.earlier_parties},
         "disputed": bool(row.dispute),
-        **fields_of(row, "keygen_id", "kind", "count", "since", "lost_at", "key_absent"),
+        **fields_of(row, "keygen_id", "kind", "count", "since", "lost_at", "stolen_at", "refused_at", "key_absent"),
     }
 
 

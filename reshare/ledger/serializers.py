@@ -38,6 +38,7 @@ class HoldingAnswer(serializers.Serializer[Any]):
             backup="Backups of one share.",
             restored="A share restored from this holder's backup.",
             export="The whole private key, received in an export.",
+            stolen="A thief's copy of this holder's share. It stays listed for ever.",
             **{"import": "The whole private key, which it imported."},
         )
     )
@@ -49,6 +50,10 @@ class HoldingAnswer(serializers.Serializer[Any]):
     )
     since = serializers.DateTimeField(help_text="When the entry began to count.")
     lost_at = serializers.DateTimeField(allow_null=True, help_text="When operators recorded its vertex as lost.")
+    stolen_at = serializers.DateTimeField(allow_null=True, help_text="When operators recorded it as stolen.")
+    refused_at = serializers.DateTimeField(
+        allow_null=True, help_text="When operators recorded that its holder refuses to erase it."
+    )
 
 
 class RemainsAnswer(serializers.Serializer[Any]):

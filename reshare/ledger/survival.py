@@ -77,7 +77,7 @@ def survival_of(
     the parties that report their share as missing.
     """
     parties, threshold = set(map(bytes.fromhex, share.parties)), share.threshold or 0
-    usable = [row for row in rows if row.lost_at is None and row.stated_at is None and not row.dispute]
+    usable = [row for row in rows if not row.is_written_off and row.stated_at is None and not row.dispute]
     backed_up = {bytes(row.party) for row in usable if row.kind == Holding.Kind.BACKUP}
     restored = {bytes(row.party) for row in usable if row.kind == Holding.Kind.RESTORED}
     quorum = _Quorum(len(parties), threshold, backed_up, restored if share.scheme == Scheme.ECDSA else set(), by_kit)

@@ -35,6 +35,7 @@ from reshare.ledger.serializers import (
     ReceiptsFileSerializer,
     UncopiedSerializer,
 )
+from reshare.ledger.write_offs import REFUSED, STOLEN
 from vertex.openapi import refuses
 
 
@@ -141,6 +142,26 @@ class Lost(OperatorDecision):
         return _decide(request, LOST.name, holding_id)
 
 
+class Stolen(OperatorDecision):
+    """POST /ledger/{holding_id}/stolen"""
+
+    @refuses("not_found", "policy_validation_failed")
+    @extend_schema(request=DecisionSerializer, responses={200: DecisionDetailAnswer})
+    def post(self, request: Request, holding_id: str) -> Response:
+        """Record a share or backup as stolen. If two operators must decide, this call only proposes it."""
+        return _decide(request, STOLEN.name, holding_id)
+
+
+class Refused(OperatorDecision):
+    """POST /ledger/{holding_id}/refused"""
+
+    @refuses("not_found", "policy_validation_failed")
+    @extend_schema(request=DecisionSerializer, responses={200: DecisionDetailAnswer})
+    def post(self, request: Request, holding_id: str) -> Response:
+        """Record a refusal to erase an entry. If two operators must decide, this call only proposes it."""
+        return _decide(request, REFUSED.name, holding_id)
+
+
 def _decide_about_holder(request: Request, kind: str) -> Response:
     data = valid(HolderSerializer, request.data)
     answer = operator_answer(request, data, acknowledged=True)
@@ -165,6 +186,32 @@ class HolderFound(OperatorDecision):
     def post(self, request: Request) -> Response:
         """Record a lost holder as found. If two operators must decide, this call only proposes it."""
         return _decide_about_holder(request, FOUND.name)
+
+
+class HolderStolen(OperatorDecision):
+    """POST /ledger/stolen"""
+
+    @refuses("policy_validation_failed")
+    @extend_schema(request=HolderSerializer, responses={200: DecisionDetailAnswer})
+    def post(self, request: Request) -> Response:
+        """Record a holder's present and old shares as stolen.
+
+        The holder may be this vertex. If two operators must decide, this call only proposes it.
+        """
+        return _decide_about_holder(request, STOLEN.name)
+
+
+class HolderRefused(OperatorDecision):
+    """POST /ledger/refused"""
+
+    @refuses("policy_validation_failed")
+    @extend_schema(request=HolderSerializer, responses={200: DecisionDetailAnswer})
+    def post(self, request: Request) -> Response:
+        """Record that a holder refuses to erase.
+
+        This covers its old shares and their backups. If two operators must decide, this call only proposes it.
+        """
+        return _decide_about_holder(request, REFUSED.name)
 
 
 class Uncopied(OperatorDecision):

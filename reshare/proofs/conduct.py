@@ -36,6 +36,8 @@ class OldShare(StrEnum):
     ABSENT = "absent"  # its data key was missing when it had to be erased, so it may still exist
     KEPT = "kept"  # the reshare was aborted or superseded, and didn't erase it
     LOST = "lost"
+    STOLEN = "stolen"
+    REFUSED = "refused"  # its holder refuses to erase it
     DISPUTED = "disputed"  # a receipt says that it is erased, but may be forged
 
 

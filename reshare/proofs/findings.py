@@ -23,6 +23,13 @@ Place = tuple[bytes, bytes, str]  # party, gid and kind
 _NO_THRESHOLD = 1 << 16  # of a generation that only a ledger names
 
 
+class WriteOff(NamedTuple):
+    """A ledger's record that a share or copy is `lost`, `stolen` or `refused`."""
+
+    cause: str
+    at: datetime
+
+
 @dataclass(frozen=True)
 class Remnant:
     """A party's old share, parked share, or copies of one kind. `is_claimed`: only a ledger or witness names it."""
@@ -35,7 +42,9 @@ class Remnant:
     since: datetime | None = None
     ended_at: datetime | None = None
     lost_at: datetime | None = None
-    is_current: bool = False  # a backup of the present shares
+    stolen_at: datetime | None = None
+    refused_at: datetime | None = None
+    is_current: bool = False  # a copy of a present share
     is_claimed: bool = False
     threshold: int = _NO_THRESHOLD
     doubt: Doubt | None = None
@@ -43,6 +52,12 @@ class Remnant:
     @property
     def is_old(self) -> bool:
         return not self.is_current
+
+    @property
+    def write_off(self) -> WriteOff | None:
+        """The writer's reason not to wait for its erasure, if it has one."""
+        causes = {"lost": self.lost_at, "stolen": self.stolen_at, "refused": self.refused_at}
+        return next((WriteOff(cause, at) for cause, at in causes.items() if at), None)
 
     @property
     def place(self) -> Place:
@@ -66,14 +81,20 @@ def remnants_of(key: KeyEvidence) -> dict[Place, Remnant]:
     for held in key.held:
         claimed = Remnant(bytes.fromhex(held.party), bytes.fromhex(held.gid), held.kind, is_claimed=True)
         known = found[claimed.place] if claimed.place in found and found[claimed.place].exists else claimed
-        found[claimed.place] = replace(known, since=known.since or held.since, lost_at=held.lost_at or known.lost_at)
+        found[claimed.place] = replace(
+            known,
+            since=known.since or held.since,
+            lost_at=held.lost_at or known.lost_at,
+            stolen_at=held.stolen_at or known.stolen_at,
+            refused_at=held.refused_at or known.refused_at,
+        )
     old = replaced | {bytes.fromhex(holding.gid) for holding in key.held if holding.is_old}
     present = {bytes.fromhex(holding.gid) for holding in key.held} - old
     thresholds = _thresholds(key)
     return {
         at: replace(
             remnant,
-            is_current=remnant.kind in SHARE_COPIES and remnant.gid in present,
+            is_current=remnant.kind in (*SHARE_COPIES, "stolen") and remnant.gid in present,
             threshold=thresholds.get(remnant.gid, _NO_THRESHOLD),
         )
         for at, remnant in found.items()

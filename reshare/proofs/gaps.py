@@ -80,7 +80,7 @@ def _named_generations(key: KeyEvidence) -> Iterator[Gap]:
     holdings += [(bytes.fromhex(holding.gid), holding.kind, bytes.fromhex(holding.party)) for holding in key.held]
     named: dict[bytes, set[bytes]] = {}
     for gid, kind, party in holdings:
-        if gid not in (dealt if kind == "parked" else used):
+        if gid not in (dealt if kind in ("parked", "stolen") else used):
             named.setdefault(gid, set()).add(party)
     standing = {bytes.fromhex(holding.gid) for holding in key.held if holding.is_old or holding.lost_at}
     held = {bytes.fromhex(holding.gid) for holding in key.held}

@@ -24,7 +24,9 @@ _KINDS = {
     "restored": "share restored from a backup",
     "export": "exported whole key",
     "import": "imported whole key",
+    "stolen": "thief's copy of a share",
 }
+_WRITE_OFFS = {"lost": "as lost", "stolen": "as stolen", "refused": "as refused by its holder"}
 _DOUBTS = {
     "absent": "its data key was missing when it had to be erased",
     "restored": "a copy restored from a backup was erased, but the original was not",
@@ -57,23 +59,30 @@ class KeyReport:
         self.in_copies = self.coverage.quorums(self._in_order)  # the erased shares that could still help to sign
         self._replaced = Counter(attempt.statement.old.gid for attempt in key.completed)
         self._gaps = gaps_in(key, self.names)
-        # The shares and copies that are recorded as lost. A whole key signs alone, so its loss ends nothing.
+        # The shares and copies that are written off. A whole key signs alone, so its loss ends nothing.
         lost = [
             remnant
             for remnant in self.standing
-            if remnant.lost_at and not remnant.is_current and remnant.kind not in WHOLE_KEY
+            if remnant.write_off and not remnant.is_current and remnant.kind not in WHOLE_KEY
         ]
         self._lost = [remnant for remnant in lost if remnant.kind != "share" or remnant.gid in self._replaced]
 
     @property
     def lost_shares(self) -> int:
-        """The number of shares that are recorded as lost. A share and its backups count once."""
+        """The number of shares that are written off. A share and its copies count once."""
         return len({(remnant.party, remnant.gid) for remnant in self._lost})
 
+    @property
+    def write_offs(self) -> set[str]:
+        """The causes for which these shares are written off."""
+        return {remnant.write_off.cause for remnant in self._lost if remnant.write_off}
+
     def problems(self) -> Iterator[str]:
-        """Yield the reasons why the key is not settled. Lost shares are one only if they could sign."""
+        """Yield the reasons why the key is not settled. Written-off shares are one only if they could sign."""
         if not self._replaced or self.key.has_unmoved_shares:
             yield "It has not been reshared, so its shares are still in use."
+        if robbed := {remnant.party for remnant in self.standing if remnant.kind == "stolen" and remnant.is_current}:
+            yield f"The current share of {self.names.listed(robbed)} is recorded as STOLEN."
         holders = defaultdict(set)
         for remnant in self.standing:
             if not remnant.is_current and remnant not in self._lost:
@@ -95,9 +104,12 @@ class KeyReport:
 
     def remarks(self) -> Iterator[str]:
         """Yield what the reader must know even if the key has no problem."""
-        for kind in dict.fromkeys(remnant.kind for remnant in self._lost):
-            holders = self.names.listed({remnant.party for remnant in self._lost if remnant.kind == kind})
-            yield f"Recorded as lost, and NOT erased: {_KINDS[kind]} at {holders}."
+        written_off = defaultdict(set)
+        for remnant in self._lost:
+            written_off[_recorded(remnant), remnant.kind].add(remnant.party)
+        for (recorded, kind), parties in written_off.items():
+            where = "of" if kind == "stolen" else "at"
+            yield f"{recorded.capitalize()}, and NOT erased: {_KINDS[kind]} {where} {self.names.listed(parties)}."
         if self.in_copies:
             holders = self.names.listed({remnant.party for quorum in self.in_copies for remnant in quorum.holdings})
             yield f"Erased shares may survive in copies of the keystores of {holders}, and could then sign."
@@ -220,7 +232,7 @@ class KeyReport:
         if share is None or not (attempt.is_complete or attempt.parties[party].signed(DELETED)):
             return "not replaced by this attempt"
         if share.exists:
-            return "MAY STILL EXIST" + (f" {claimed('recorded as lost')}" if share.lost_at else "")
+            return "MAY STILL EXIST" + (f" {claimed(_recorded(share))}" if share.write_off else "")
         copied = any((remnant.party, remnant.gid) == (party, old.gid) for remnant in self.standing)
         ended = _ENDS.get(share.doubt or "", "erased")
         return f"{ended} {when(share.ended_at)}" + (", but A COPY MAY EXIST" if copied else "")
@@ -255,7 +267,8 @@ def _decisions(attempt: VerifiedAttempt, party: bytes, *, is_unsigned: bool) -> 
 
 
 def _what(remnant: Remnant) -> str:
-    what = f"backup of a {claimed('current')} share" if remnant.is_current else _KINDS[remnant.kind]
+    copy = "thief's copy" if remnant.kind == "stolen" else "backup"
+    what = f"{copy} of a {claimed('current')} share" if remnant.is_current else _KINDS[remnant.kind]
     return what if remnant.count == 1 else f"{what}, {remnant.count} copies"
 
 
@@ -266,4 +279,8 @@ def _since(remnant: Remnant) -> str:
 def _basis(remnant: Remnant) -> str:
     basis = claimed("the writer's ledger") if remnant.is_claimed else "its holder has not signed that it was destroyed"
     basis = _DOUBTS[remnant.doubt] if remnant.doubt else basis
-    return f"{basis} {claimed(f'recorded as lost {when(remnant.lost_at)}')}" if remnant.lost_at else basis
+    return f"{basis} {claimed(f'{_recorded(remnant)} {when(remnant.write_off.at)}')}" if remnant.write_off else basis
+
+
+def _recorded(remnant: Remnant) -> str:
+    return f"recorded {_WRITE_OFFS[remnant.write_off.cause]}" if remnant.write_off else ""

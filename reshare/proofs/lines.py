@@ -22,7 +22,7 @@ MAX_RESHARES = 2_000  # of one proof that a vertex writes
 
 Hex = Annotated[str, Meta(pattern=r"\A[0-9a-f]*\Z")]
 Id = Annotated[str, Meta(pattern=r"\A[0-9a-f]{64}\Z")]
-Kind = Literal["share", "parked", "backup", "restored", "export", "import"]
+Kind = Literal["share", "parked", "backup", "restored", "export", "import", "stolen"]
 
 
 class NewerProof(Exception):
@@ -68,7 +68,7 @@ class Start(_Line, frozen=True, tag="start", omit_defaults=True):
         return bool(re.search(r"\Athe move |, (from|until) [0-9]{4}", self.scope))
 
 
-class Held(Struct, frozen=True):
+class Held(Struct, frozen=True, omit_defaults=True):
     """A share or copy that still exists according to the writer's ledger."""
 
     party: Id
@@ -78,6 +78,8 @@ class Held(Struct, frozen=True):
     since: Time
     lost_at: Time | None
     threshold: Annotated[int, Meta(ge=1)] | None = None
+    stolen_at: Time | None = None
+    refused_at: Time | None = None
 
 
 class MissingShares(Struct, frozen=True):

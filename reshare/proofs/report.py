@@ -22,9 +22,10 @@ _NO_LEDGER = (
     "see them."
 )
 _LOSS = (
-    "Losses are claimed by the vertex that wrote this file and are not proven by any signature. A lost share may "
-    "still exist and could be found."
+    "Losses, thefts and refusals are claimed by the vertex that wrote this file and are not proven by any signature. "
+    "Such a share may still exist. It can sign only with enough other shares of its own generation."
 )
+_CAUSES = {"lost": "lost", "stolen": "stolen", "refused": "erasure refused"}
 _COPIES = (
     "Erasing a share doesn't remove it from earlier snapshots or backups of the keystore. Once these are gone, each "
     "holder's operators can state that under “Old shares” in their console. Then export a new proof."
@@ -42,7 +43,7 @@ class Report:
 
     `is_settled`: each key has new shares, and no old share, parked share, old backup, whole key or kit is left.
     `only_kits_stand`: the keys would be settled without their recovery kits.
-    `only_lost_shares_stand`: besides any kits, all that is left are shares recorded as lost, too few to sign.
+    `only_lost_shares_stand`: besides any kits, all that is left are lost, stolen or refused shares, too few to sign.
     `keystore_copies_could_sign`: erased shares may survive in copies of enough keystores. All three are then false.
     `is_final`: no holder has anything left to erase.
     `unproven`: the claimed names of the parties that no card names.
@@ -87,7 +88,8 @@ def report_of(evidence: Evidence, cards: Cards, source: Source = "reader") -> Re
         warnings.append(_LOSS)
     if kits:
         warnings.append(f"Recovery kits exist: {len(kits)}. Resharing doesn't revoke them.")
-    if backups := sum(remnant.count for key in keys for remnant in key.standing if remnant.is_current):
+    current = (remnant for key in keys for remnant in key.standing if remnant.is_current)
+    if backups := sum(remnant.count for remnant in current if remnant.kind != "stolen"):
         warnings.append(f"Backups of the current shares exist: {backups}.")
     if identities.refusal and unsettled:
         warnings.append(f"Also {identities.refusal}.")
@@ -132,8 +134,12 @@ def _verdict(evidence: Evidence, keys: Sequence[KeyReport], unsettled: int) -> s
     if any(key.in_copies for key in keys):
         return f"{total} of {total} keys {done}, but erased shares MAY SURVIVE in copies of keystores"
     if losses := [key.lost_shares for key in keys if key.lost_shares]:
-        shares = "one share" if sum(losses) == 1 else f"{sum(losses)} shares"
-        return f"{len(losses)} of {total} keys: {shares} lost, too few to sign. All other old shares are erased"
+        causes = [words for cause, words in _CAUSES.items() if any(cause in key.write_offs for key in keys)]
+        number, shares = ("one", "share") if sum(losses) == 1 else (str(sum(losses)), "shares")
+        left = f"{number} {shares} lost, too few to sign"
+        if causes != ["lost"]:
+            left = f"{number} obsolete {shares} not erased ({', '.join(causes)}), too few of any one generation to sign"
+        return f"{len(losses)} of {total} keys: {left}. All other old shares are erased"
     return f"{total} of {total} keys {done}, and all their old shares are erased"
 
 

@@ -171,7 +171,7 @@ class MovedKeyAnswer(serializers.Serializer[Any]):
     )
     waits_for_parties = serializers.ListField(child=KeygenId(), help_text="Keygen IDs of the parties in `waits_for`.")
     lost = serializers.BooleanField(
-        help_text="Whether all these old shares are recorded as lost, so that none is awaited."
+        help_text="Whether all these old shares are written off as lost, stolen or refused, so that none is awaited."
     )
     reason = serializers.CharField(allow_null=True, help_text="Why the key was refused or failed, if known.")
 
@@ -244,7 +244,7 @@ class ReportAnswer(serializers.Serializer[Any]):
     )
     only_kits_stand = serializers.BooleanField(help_text="The keys would be settled without their recovery kits.")
     only_lost_shares_stand = serializers.BooleanField(
-        help_text="Besides any kits, all that is left are shares that operators have recorded as lost, too few to sign."
+        help_text="Besides any kits, all that is left are lost, stolen or refused shares, too few to sign."
     )
     keystore_copies_could_sign = serializers.BooleanField(
         help_text="Erased shares may survive in copies of enough keystores to sign. The other flags are then false."

@@ -122,7 +122,8 @@ class ReshareLineAnswer(serializers.Serializer[Any]):
     )
     lost_at = serializers.DateTimeField(
         allow_null=True,
-        help_text="When all remaining old or parked shares were recorded as lost. If it is set, stop waiting for "
+        help_text="When all remaining old or parked shares were written off as lost, stolen or refused. "
+        "If it is set, stop waiting for "
         "`clean`.",
     )
     alarms = serializers.ListField(

@@ -12,7 +12,7 @@ from django.db import transaction
 from django.db.models import Q
 
 from audit import services as audit
-from audit.holdings import standing
+from audit.holdings import awaited
 from audit.models import Holding
 from keys.erasures.queries import record_erasure
 from keys.models import Erasure, KeyShare, PartyIdentity
@@ -46,7 +46,7 @@ def why_kept(identity: PartyIdentity) -> str | None:
     waiting = Reshare.objects.filter(identity=identity, ended_at=None).first()
     if waiting is not None:
         return f"not every party of the new quorum has signed that reshare {waiting.id} is complete ({waiting.state})"
-    if standing().filter(Q(kind__in=Holding.COPIES) | Q(key_absent=True), key_id=identity.id, party=identity.public):
+    if awaited().filter(Q(kind__in=Holding.COPIES) | Q(key_absent=True), key_id=identity.id, party=identity.public):
         return (
             "the ledger still lists copies of this party's shares, and the identity key is needed to sign their "
             "destruction: record their destruction first"

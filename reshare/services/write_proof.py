@@ -195,7 +195,7 @@ def _names(parties: set[str], moved: Sequence[MovedKey], holdings: Sequence[Hold
 
 def _held(row: Holding) -> Held:
     party, gid, kind = bytes(row.party).hex(), bytes(row.gid).hex(), cast("lines.Kind", row.kind)
-    return Held(party, gid, kind, row.is_old, row.since, row.lost_at, row.threshold)
+    return Held(party, gid, kind, row.is_old, row.since, row.lost_at, row.threshold, row.stolen_at, row.refused_at)
 
 
 def _missing(ledger: KeyLedger) -> lines.MissingShares | None:

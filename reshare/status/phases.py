@@ -166,8 +166,8 @@ PHASES = {
     Phase.WRITTEN_OFF: PhaseWords(
         "ended",
         "gone",
-        "Ended: the shares that remain are recorded as lost.",
-        "If their vertex returns, it can still erase them.",
+        "Ended: the shares that remain are written off as lost, stolen or refused.",
+        "Their holders can still erase them.",
     ),
     Phase.FINISHED: PhaseWords(
         "finished", "good", "The new shares can sign, and there is an erasure receipt for every old share."

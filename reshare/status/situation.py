@@ -96,7 +96,7 @@ class Observation:
     is_short: bool = False  # too few old shares are left to sign
     holds_abort: bool = False  # because of known losses
     awaited: Sequence[ShareHolder] = ()  # the silent old holders whose proofs an abort or a discard needs
-    is_written_off: bool = False  # all shares that remain are recorded as lost
+    is_written_off: bool = False  # all shares that remain are written off as lost, stolen or refused
     keeps_old_share: bool = False
 
     @property

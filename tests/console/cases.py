@@ -272,6 +272,8 @@ MAKERS: dict[str, Callable[[KeyShare], Decision]] = {
     "keystore_uncopied": _keystore_uncopied,
     "vertex_lost": lambda key: asked("vertex_lost", holding(key, "g", "share").id),
     "vertex_found": _vertex_found,
+    "share_stolen": lambda key: asked("share_stolen", holding(key, "g", "backup").id),
+    "erasure_refused": lambda key: asked("erasure_refused", holding(key, "g", "share", b"\x56" * 32).id),
     "api_key": lambda key: asked("api_key", key.user_id),
     "operator_groups": lambda key: asked(
         "operator_groups", Operator.objects.get(username="viewer").pk, groups=["approver", "viewer"]

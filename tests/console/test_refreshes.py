@@ -43,7 +43,7 @@ def test_refresh_is_done_only_when_all_old_shares_are_erased(operator, scene):
             assert (word in text, "done" in text) == (True, state == "clean")
     Reshare.objects.update(state="complete", lost_at=now)
     for text in (progress_text(operator, plan), visible(operator.get("/console/peers/plan/"))):
-        assert ("old share lost" in text, "Missing" in text) == (True, False)
+        assert ("old share written off" in text, "Missing" in text) == (True, False)
 
 
 def test_keys_page_says_when_its_refresh_is_due_or_why_it_is_not_made(operator, scene):

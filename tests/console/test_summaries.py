@@ -127,6 +127,16 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
         ["Current share", "at gamma"],
     ),
     "vertex_found": (f"{OPERATOR} record an old share of {KEY} at beta as found.", "available again", ["at beta"]),
+    "share_stolen": (
+        f"{OPERATOR} record all backups of one share of {KEY} at gamma as stolen.",
+        "can't be taken back",
+        ["at gamma"],
+    ),
+    "erasure_refused": (
+        f"{OPERATOR} record that gamma refuses to erase an old share of {KEY}.",
+        "no more alarms",
+        ["at gamma"],
+    ),
     "speed_up_payment": (f"{OPERATOR} speed up the payment {PAYMENT}.", "can't be taken back", [cases.SENDER]),
     "cancel_payment": (f"{OPERATOR} cancel the payment {PAYMENT}.", "may be mined first", [cases.SENDER]),
     "lift_bans": (f"{OPERATOR} lift the ban on beta for {KEY}.", "can't be taken back", ["Banned beta since"]),

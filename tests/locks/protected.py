@@ -98,6 +98,7 @@ FACTS = {
             f"{_HOLDINGS}store_shares": "its statement ends no holding while this vertex has the share",
             f"{_HOLDINGS}store_undeclared": "it only adds copies",
             f"{_HOLDINGS}store_unsigned": "the same",
+            "keys.shares.thefts:record_theft": "the same",
             f"{_HOLDINGS}forget_lost_shares": "these rows only record the loss of another vertex's present share",
             "audit.queries:mark_replaced_later": "the parked shares that it deletes have become the present ones",
             _ABOUT_HOLDINGS: "it adds or deletes the row of another vertex's present share, to record its loss",
@@ -106,8 +107,8 @@ FACTS = {
     "the statement that copies are destroyed": Fact(
         r"^UPDATE audit_holding SET\b((?! WHERE ).)* stated_at = ", "reshare.orders.destruction:state_destroyed", None
     ),
-    "the loss of a holding": Fact(
-        r"^UPDATE audit_holding SET\b((?! WHERE ).)* lost_at = ", _ABOUT_HOLDINGS, "Decision"
+    "the write-off of a holding": Fact(
+        r"^UPDATE audit_holding SET\b((?! WHERE ).)* (lost|stolen|refused)_at = ", _ABOUT_HOLDINGS, "Decision"
     ),
     "a ban": Fact(
         rf"{sets('keys_pairstate', 'banned_at|lifted_at')}|{deletes('keys_pairstate')}",

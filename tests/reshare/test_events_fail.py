@@ -56,6 +56,7 @@ from keys.sessions.rooms import Room
 from keys.shares.copies import declare_copy, declare_destroyed, declare_unerased
 from keys.shares.kits import record_kit
 from keys.shares.storage import journal_entry
+from keys.shares.thefts import record_own_theft
 from keys.signing import handler as sign_handler
 from keystore import keystore
 from mpc.errors import Abort, Blame
@@ -493,6 +494,11 @@ def share_disputed() -> Act:
     return lambda: declare_unerased(share)
 
 
+def share_stolen() -> Act:
+    share = new_share()
+    return lambda: record_own_theft(share, actor="admin")
+
+
 def deletion_withdrawn() -> Act:
     deletion_confirmed()()
     return transaction.atomic(lambda: audit.deletion_withdraw(deletion=Deletion.objects.get(), actor="admin"))
@@ -538,6 +544,7 @@ CALLS: dict[str, Callable[[], Act]] = {
     "holding.declared": share_exported,
     "holding.destroyed": copy_destroyed,
     "holding.disputed": share_disputed,
+    "holding.stolen": share_stolen,
     "kit.recorded": lambda: lambda: record_kit(certificate(kit())),
     "kit.drilled": kit_drilled,
     "key.exported": key_exported,

@@ -256,10 +256,23 @@ def users(site: Site) -> None:
     assert "user_name_already_exists" in repeated.stderr
 
 
+def refusals(site: Site) -> None:
+    key = site.new_key()[0].public_key
+    save = f"backup save {key} file --at b".split()
+    site.quorum.vertices["b"].approve(json.loads(site.run("--json", *save).stderr)["failures"][""]["decision_id"])
+    assert site.run(*save).exit_code == 0
+    site.run(*f"reshare {key} --to a c -t 2 --approve --no-watch".split())
+    [rid] = (str(each.rid) for each in site.a.reshares().results if each.public_key == key)
+    site.run(*f"confirm {rid} a --yes".split())
+    until(lambda: site.a.reshare(rid).state, "clean")
+    site.acts_once("peers refuses b --at a", "decision.taken", check=DECISIONS)
+
+
 def peer_changes(site: Site) -> None:
     site.new_key()
     for verb in ("lost", "found"):
         site.acts_once(f"peers {verb} b --at a", "decision.taken", check=DECISIONS)
+    site.acts_once("peers stolen b --at a", "holding.stolen", check=DECISIONS)
     assert site.lose("peers suspend c --at a").stdout.startswith("c is suspended")
     site.acts_once("peers resume c --at a", "peer.resumed", check=DECISIONS)
     site.acts_once("peers remove c --at a --yes", "peer.removed")
@@ -279,7 +292,8 @@ SCENARIOS: dict[Callable[[Site], None], Sequence[str]] = {
     plans: ["refresh", "reshare", "move", "continue", "cancel"],
     backups: ["backup save", "backup restore", "backup agree"],
     users: ["users create"],
-    peer_changes: [f"peers {verb}" for verb in ("lost", "found", "suspend", "resume", "remove", "accept")],
+    refusals: ["peers refuses"],
+    peer_changes: [f"peers {verb}" for verb in ("lost", "found", "stolen", "suspend", "resume", "remove", "accept")],
 }
 
 

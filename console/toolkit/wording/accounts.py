@@ -51,6 +51,8 @@ OLD_SHARES = {
     OldShare.ABSENT: ("may still exist", "bad"),
     OldShare.KEPT: ("kept", "good"),
     OldShare.LOST: ("lost", "bad"),
+    OldShare.STOLEN: ("stolen", "bad"),
+    OldShare.REFUSED: ("refuses to erase", "bad"),
     OldShare.DISPUTED: ("disputed", "bad"),
 }
 _WAITING = {Vote.CONFIRMED: "confirmation waits", Vote.REJECTED: "rejection waits"}
@@ -64,6 +66,8 @@ _SHARE_NOTES = {
     OldShare.COPY_ERASED: "only a copy that was restored from a backup is erased",
     OldShare.ABSENT: "its data key was missing when it had to be erased",
     OldShare.LOST: "it may still exist",
+    OldShare.STOLEN: "a thief may have it",
+    OldShare.REFUSED: "it may still exist",
     OldShare.DISPUTED: "its erasure receipt may be forged",
 }
 _STEPS = {
@@ -78,7 +82,7 @@ _STEPS = {
     Step.ERASED: "{holder} erased its old share",
     Step.COMPLETED: "Complete: the new shares can sign",
     Step.CANCELLED: "Aborted: too many holders voted against",
-    Step.LOST: "The remaining shares were recorded as lost",
+    Step.LOST: "The remaining shares were written off as lost, stolen or refused",
     Step.MEMORY_CLEARED: "{holder} cleared its old share from memory",
     Step.SNAPSHOTS_UNREADABLE: "{holder} made its old share unreadable in earlier disk snapshots",
     Step.UNCOPIED: "{holder} declared that no copy of its keystore has its old share",

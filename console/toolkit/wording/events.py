@@ -133,6 +133,7 @@ SENTENCES: dict[str, str] = {
     "kit.drilled": "{actor} added the drill of custodian {number} for a recovery kit of {subject}",
     "holding.declared": "This vertex has recorded a copy of {subject} at {party} ({what})",
     "holding.disputed": "The vertex of {party} disputes a statement about its share or copy of {subject} ({what})",
+    "holding.stolen": "{actor} recorded that the share of {party} in {subject} was stolen",
     "holding.destroyed": "{party} declared that its copy or unused share of {subject} is destroyed ({what})",
     "receipts.conflict": "A holder signed conflicting receipts in {subject}",
     "receipts.received": "{actor} added {new} new receipts from other holders for {subject}",

@@ -53,7 +53,7 @@ NO_RESULT = "no result here"
 # The causes of an end that is no failure.
 _ENDS = {"cancelled": "cancelled", "went_on": SKIPPED, "finished": REPORTED}
 UNERASED = "old shares remain"
-LOST = "old share lost"
+LOST = "old share written off"
 _PHASES = {
     "checking": "busy",
     "deciding": "warn",

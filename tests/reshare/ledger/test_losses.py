@@ -213,11 +213,11 @@ def test_reshare_ends_with_a_lost_share_until_its_vertex_returns(sites, settings
         assert ("Unfinished reshares" in visible(viewer.get("/console/"))) != is_lost
         text = visible(shown := viewer.get(page))
         assert (b"old share to be erased</title>" in shown.content) != is_lost
-        assert ("old share lost" in text, "Waiting for" in text, "record its share" in text) == (
+        assert ("old share written off" in text, "Waiting for" in text, "record its share" in text) == (
             is_lost,
             *[not is_lost] * 2,
         )
-    assert "old share lost" in visible(viewer.get("/console/changes/"))
+    assert "old share written off" in visible(viewer.get("/console/changes/"))
     assert (sites.ledgers("a"), samples("vertex_holdings")["c", "share", "lost"]) == (["c share"], 1)
     sites.down = set()
     sites.write_letters()

@@ -89,7 +89,7 @@ def test_replaced_card_is_named_and_must_come_from_the_reader(run, tmp_path):
     status, printed = run(RECOVERED, [*PRESENT_CARDS, OLD_CARD])
     assert (status, "Recorded as lost, and NOT erased: old share" in printed) == (5, True)
     assert re.search(rf"\n  b +{digits} +matches \[old card, replaced ", printed)
-    assert "Losses are claimed" in printed
+    assert "Losses, thefts and refusals are claimed" in printed
 
 
 def test_page_says_whose_cards_were_used(run, tmp_path):

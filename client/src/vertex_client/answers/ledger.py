@@ -8,6 +8,8 @@ from datetime import datetime
 class Holding:
     """A party's old `share`, `parked` share or `backup`, or the whole key after an `export` or `import` (`kind`).
 
+    The kind `stolen` is a thief's copy of the party's share. With `lost_at`, `stolen_at` or `refused_at`, operators
+    have written the entry off: it still counts, but its erasure is no longer awaited.
     `holder` is None if the party's vertex is not verified. `reported_holder` is then only the claim of the peer
     `reported_by`. `here` is True if it is the vertex that answers.
     `disputed` is True if a statement about it was signed, but not by its vertex.
@@ -27,6 +29,8 @@ class Holding:
     reported_by: str | None = None
     possible_holders: dict[str, str | None] | None = field(default=None, kw_only=True)
     key_absent: bool = field(default=False, kw_only=True)
+    stolen_at: datetime | None = field(default=None, kw_only=True)
+    refused_at: datetime | None = field(default=None, kw_only=True)
 
 
 @dataclass(frozen=True)

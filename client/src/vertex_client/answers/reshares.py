@@ -149,7 +149,7 @@ class QuorumView:
 class ReshareLine:
     """A reshare in a list. `rid` is its id at all vertices, and None until all parties have joined.
 
-    With `lost_at`, it has ended because operators have recorded all old or parked shares that remain as lost. Its
+    With `lost_at`, it has ended because operators have written off all old or parked shares that remain. Its
     `state` then stays `complete` or `aborted`.
     """
 
@@ -257,7 +257,7 @@ class MoveLine:
 class MovedKey:
     """One key of a move. `keygen_ids` are those of the new quorum, and `facts` what operators were shown.
 
-    * `waits_for`: vertices whose old share still exists. `lost` is True if all of these are recorded as lost.
+    * `waits_for`: vertices whose old share still exists. `lost` is True if all of these are written off.
     * `reason`: the reason why the key was refused, or why its last reshare failed.
     """
 
@@ -358,7 +358,7 @@ class Report:
 
     `settled`: each key has new shares, and no old share, parked share, old backup, whole key or kit is left.
     `only_kits_stand`: the keys would be settled without their recovery kits.
-    `only_lost_shares_stand`: besides any kits, all that is left are shares recorded as lost, too few to sign.
+    `only_lost_shares_stand`: besides any kits, all that is left are lost, stolen or refused shares, too few to sign.
     `keystore_copies_could_sign`: erased shares may survive in copies of enough keystores. The others are then False.
     """
 

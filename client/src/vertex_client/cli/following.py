@@ -119,7 +119,7 @@ class Follower:
                 self.session.line(printable(line))
         if "old_shares_erased" in fields and not self.session.json:
             remain = f"old shares remain at {', '.join(fields['awaited']) or 'some vertices'}"
-            remain += ", and are recorded as lost" if fields.get("old_shares_lost") else ""
+            remain += ", and are written off as lost, stolen or refused" if fields.get("old_shares_lost") else ""
             if fields.get("reshare_state") == "clean":
                 remain += ": only restored copies were erased there, or the receipts may be forged"
             self._say("all old shares are erased" if fields["old_shares_erased"] else remain)

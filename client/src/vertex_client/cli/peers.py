@@ -149,6 +149,24 @@ def found(context: typer.Context, holder: Holder, at: AtOne = None, reason: Reas
         _print_decision(session, vertex.record_holder_found(holder, reason=reason), f"{holder} is recorded as found")
 
 
+@app.command(cls=NameLists)
+def stolen(context: typer.Context, holder: Holder, at: AtOne = None, reason: Reason = None) -> None:
+    """Record for ever that a vertex's current and old shares were stolen (admin, two operators)."""
+    session: Session = context.obj
+    with _vertex(session, at) as vertex:
+        decision = vertex.record_holder_stolen(holder, reason=reason)
+        _print_decision(session, decision, f"the shares of {holder} are recorded as stolen")
+
+
+@app.command(cls=NameLists)
+def refuses(context: typer.Context, holder: Holder, at: AtOne = None, reason: Reason = None) -> None:
+    """Record that a vertex refuses to erase its old shares and backups (admin, two operators)."""
+    session: Session = context.obj
+    with _vertex(session, at) as vertex:
+        decision = vertex.record_holder_refused(holder, reason=reason)
+        _print_decision(session, decision, f"{holder} is recorded as refusing to erase")
+
+
 def _print_decision(session: Session, decision: Decision, done: str) -> None:
     waits = f"another operator must approve decision {decision.decision_id} in the console"
     session.line(as_json(decision) if session.json else printable(done if decision.state == "taken" else waits))

@@ -161,7 +161,7 @@ def _holders(progress: Progress) -> Iterator[Text]:
 def _standing(progress: Progress, refresh: bool) -> Iterator[Text]:
     """Yield what the reshare waits for."""
     if progress.lost:
-        yield Text("finished: the remaining shares are recorded as lost", style="yellow")
+        yield Text("finished: the remaining shares are written off as lost, stolen or refused", style="yellow")
     elif refresh and progress.state == "voting" and progress.waiting_for and not (progress.held or progress.blocking):
         yield Text("waiting for the vertices, which confirm a refresh automatically unless the key's policy forbids it")
     elif has_situations(progress):

@@ -250,7 +250,7 @@ class Changing(Members):
             if now.ended or (done and (now.clean or not clean)):
                 return
             if deadline is not None and time.monotonic() > deadline:
-                awaited = now.waiting_for or "a share that is recorded as lost"
+                awaited = now.waiting_for or "a share that is written off"
                 raise TimeoutError(f"after {timeout} s the reshare is still waiting for {awaited}")
             await asyncio.sleep(poll)
 

@@ -145,7 +145,7 @@ class Progress:
 
     @property
     def lost(self) -> bool:
-        """True if each vertex that answered has recorded all old or parked shares that remain as lost."""
+        """True if each vertex that answered has written off all old or parked shares that remain."""
         return all(view.lost_at is not None for view in self.views.values())
 
     @property

@@ -64,3 +64,26 @@ class LedgerRoutes:
     def record_holder_found(self, holder: str, *, reason: str | None = None) -> Call[Decision]:
         """Take back the record that a peer or a keygen id is lost (admin, two operators)."""
         return Call("POST", "/ledger/found", read(Decision), without_none(holder=holder, reason=reason), as_admin=True)
+
+    @Route
+    def record_stolen(self, holding_id: str, *, reason: str | None = None) -> Call[Decision]:
+        """Record a share or backup as stolen (admin, two operators). This can't be taken back."""
+        body = without_none(reason=reason)
+        return Call("POST", path("ledger", holding_id, "stolen"), read(Decision), body, as_admin=True)
+
+    @Route
+    def record_holder_stolen(self, holder: str, *, reason: str | None = None) -> Call[Decision]:
+        """Record the present and old shares of a vertex, or of a keygen id, as stolen (admin, two operators)."""
+        return Call("POST", "/ledger/stolen", read(Decision), without_none(holder=holder, reason=reason), as_admin=True)
+
+    @Route
+    def record_refused(self, holding_id: str, *, reason: str | None = None) -> Call[Decision]:
+        """Record that another vertex refuses to erase an old share or copy (admin, two operators). It still counts."""
+        body = without_none(reason=reason)
+        return Call("POST", path("ledger", holding_id, "refused"), read(Decision), body, as_admin=True)
+
+    @Route
+    def record_holder_refused(self, holder: str, *, reason: str | None = None) -> Call[Decision]:
+        """Record that a peer or a keygen id refuses to erase its old shares and backups (admin, two operators)."""
+        body = without_none(holder=holder, reason=reason)
+        return Call("POST", "/ledger/refused", read(Decision), body, as_admin=True)
