@@ -53,6 +53,7 @@ urlpatterns = [
     path("admin/list-users", admin.ListUsers.as_view()),
     path("admin/list-api-keys", admin.ListApiKeys.as_view()),
     path("admin/revoke-api-key", admin.RevokeApiKey.as_view()),
+    path("admin/change-key-owner", policies.ChangeOwner.as_view()),
     path("admin/delete-user", admin.DeleteUser.as_view()),
     path("admin/list-all-system-keys", admin.ListSystemKeys.as_view()),
     path("admin/list-all-user-keys", admin.ListUserKeys.as_view()),

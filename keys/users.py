@@ -22,7 +22,9 @@ from keys.accounts.tokens import token_digest
 from keys.models import ApiKey, ApiUser, KeyShare, Operator, WebhookEndpoint
 from keys.notifications.webhooks.endpoints import endpoints_disable
 from keys.policies.waiting import end_sessions_of_token
-from keys.validation.name_forms import insert_named
+from keys.signals import user_retired
+from keys.validation.fields import MAX_NAME
+from keys.validation.name_forms import insert_named, shortened
 from vertex.errors import ApiError, get_or_refuse
 from vertex.locks import locked_fairly
 
@@ -142,8 +144,8 @@ def api_key_create(
 
 
 def _locked(user_id: UUID) -> ApiUser:
-    users = ApiUser.objects.select_for_update(of=("self",)).select_related("owner")
-    return get_or_refuse(users, "user_id_not_exists", "there is no such user", id=user_id)
+    users = ApiUser.objects.select_for_update(of=("self",)).select_related("owner").filter(retired_at=None)
+    return get_or_refuse(users, "user_id_not_exists", "there is no such user, or it is retired", id=user_id)
 
 
 def _decide(user_id: UUID, actor: str, caller: str) -> Decision:
@@ -239,10 +241,26 @@ def lock_against_releases(condition: Q) -> None:
 
 @transaction.atomic
 def user_delete(*, user_id: UUID, actor: str) -> None:
-    """Delete a user and its API keys. Raise ApiError if the user has key shares."""
+    """Delete a user and its API keys, or retire it if it has had keys. Raise ApiError if it still has a share."""
     lock_api_keys_of(user_id)
     user = _locked(user_id)
-    if user.shares.exists():
-        raise ApiError("user_has_associated_keys", "this user still owns key shares and can't be deleted")
+    if user.shares.exclude(state__in=_GONE).exists():
+        text = "this user still owns key shares: delete them, or have two operators change their owner"
+        raise ApiError("user_has_associated_keys", text)
+    if user.gave_up_keys or user.shares.exists():
+        _retire(user, actor)
+        return
     user.delete()
     audit.record(action="user.deleted", actor=actor, subject=str(user_id), data={"name": user.name})
+
+
+@audit.recorded_last()
+def _retire(user: ApiUser, actor: str) -> None:
+    """End all access of a locked user, and free its name. Its shares, reshares and payments stay in the history."""
+    audit.record(action="user.retired", actor=actor, subject=str(user.id), data={"name": user.name})
+    suffix = f" (retired {user.id.hex[:8]})"
+    user.name, user.retired_at = shortened(user.name, MAX_NAME - len(suffix)) + suffix, timezone.now()
+    user.save(update_fields=["name", "retired_at"])
+    user.api_keys.filter(revoked_at=None).update(revoked_at=user.retired_at)
+    endpoints_disable(user.webhooks.all(), actor=actor)
+    user_retired.send(sender=ApiUser, user=user, actor=actor)

@@ -74,17 +74,27 @@ def _bind_signals() -> None:
     from audit.signals import decision_proposed, deletion_confirmed, deletion_rejected
     from keys.notifications.webhooks.events import announce_decision
     from keys.safeguards import secret_changes
-    from keys.signals import callers_changed, database_restored, generation_changed, restored_share_agreed
+    from keys.signals import (
+        callers_changed,
+        database_restored,
+        generation_changed,
+        owner_changed,
+        restored_share_agreed,
+        user_retired,
+    )
     from keys.signing.steps import step_taken
     from node import contact_checks
     from peers import admission, generations, ledger, revived
+    from peers import owners as owners_of_requests
     from peers.parties import statements
     from peers.plans import waking
     from peers.signals import peer_admitted, peer_barred
+    from reshare import owners as owners_of_reshares
     from reshare.orders.attempt_orders import order_abort, order_deletion
     from reshare.services.restore_backup import order_agreement
     from reshare.signals import batch_finished, news_for_peers
     from vertex.contacts import process_started
+    from wallets.ethereum import handover
     from wallets.history.notes import note_step
 
     deletion_confirmed.connect(order_deletion)
@@ -96,6 +106,10 @@ def _bind_signals() -> None:
     news_for_peers.connect(ledger.on_news)
     callers_changed.connect(statements.on_callers_changed)
     database_restored.connect(revived.on_database_restored)
+    owner_changed.connect(owners_of_requests.on_owner_changed)
+    owner_changed.connect(owners_of_reshares.on_owner_changed)
+    owner_changed.connect(handover.on_owner_changed)
+    user_retired.connect(owners_of_requests.on_user_retired)
     step_taken.connect(note_step)
     process_started.connect(contact_checks.watch_parts)
     process_started.connect(secret_changes.on_process_started)
@@ -155,6 +169,7 @@ def _bind_decisions() -> None:
     from keys.policies.attaching import PolicyOfKey, PolicyOfUser
     from keys.policies.call_decisions import CALLS
     from keys.policies.editing import RemoveRule
+    from keys.policies.owners import OwnerOfKey
     from keys.policies.schedules import ChangeSchedule
     from keys.safeguards.stopping import StartDecision
     from keys.shares.bans import LiftBans
@@ -175,7 +190,7 @@ def _bind_decisions() -> None:
     from wallets.ethereum.payments import orders
 
     shares = DeleteShare(), DeleteShares(), LiftBans(), LetAct(), ShareBackup(), Rescue()
-    access = StartDecision(), NewApiKey(), OperatorGroups(), RemovePasskeys()
+    access = StartDecision(), NewApiKey(), OwnerOfKey(), OperatorGroups(), RemovePasskeys()
     policies = *CALLS, PolicyOfKey(), PolicyOfUser(), RemoveRule(), ChangeSchedule(), TokenDecimals()
     reshares = *CHOICES.values(), PlannedMove(), BackupsDestroyed()
     ledger = DESTROYED, LOST, FOUND, STOLEN, REFUSED, KEYSTORE_UNCOPIED

@@ -99,6 +99,7 @@ ROUTES: dict[Decider, dict[str, str]] = {
     Decider.TWO_OPERATORS: {
         "POST /admin/start": "start",
         "GET /admin/generate-api-key": "api_key",
+        "POST /admin/change-key-owner": "owner_of_key",
         "POST /admin/policies/attach-policy-to-key": "policy_of_key",
         "POST /admin/policies/detach-policy-from-key": "policy_of_key",
         "POST /admin/policies/set-default-user-policy": "policy_of_user",

@@ -76,7 +76,7 @@ ERROR_STATUS = {
     "too_many_unused_keys": 400,
     #: The name or address is taken, or the vertex already has this share.
     "unique_violation": 400,
-    #: The user can't be deleted, because it has shares.
+    #: The user can't be deleted, because it has shares that aren't erased.
     "user_has_associated_keys": 400,
     #: There is no such user.
     "user_id_not_exists": 400,

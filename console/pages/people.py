@@ -247,9 +247,9 @@ class ApiUserAdmin(ReadOnlyAdmin):
             return None
         return token_page(request, token, user.name, reverse("admin:keys_apiuser_changelist"))
 
-    @admin.action(description="Delete users without key shares", permissions=["remove"])
+    @admin.action(description="Delete or retire users without key shares", permissions=["remove"])
     def delete_users(self, request: HttpRequest, chosen: QuerySet[ApiUser]) -> None:
-        for_each(request, chosen, lambda user: users.user_delete(user_id=user.pk, actor=actor(request)), "deleted")
+        for_each(request, chosen, lambda user: users.user_delete(user_id=user.pk, actor=actor(request)), "removed")
 
     @display(description="shares")
     def share_count(self, user: ApiUser) -> int:

@@ -19,6 +19,7 @@ from audit.names import uuids_in
 from audit.searching import spellings, whole_pattern
 from audit.services.people import PROPOSE
 from console.pages import key_page, requests
+from console.pages.owners import change_owner
 from console.pages.reshare_approvals import approve_in_advance
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.lists.admins import GrowingAdmin, rows_of_attempt
@@ -63,6 +64,7 @@ class KeyShareAdmin(GrowingAdmin):
         return [
             path("<uuid:key_id>/quorum/", view(self.quorum_view), name="keys_keyshare_quorum"),
             path("<uuid:key_id>/approve-reshare/", view(self.approval_view), name="keys_keyshare_approve_reshare"),
+            path("<uuid:key_id>/owner/", view(self.owner_view), name="keys_keyshare_owner"),
             path("<uuid:key_id>/refresh/", view(self.refresh_view), name="keys_keyshare_refresh"),
             path("<uuid:key_id>/kit/", view(self.kit_view), name="keys_keyshare_kit"),
             path("kit/", view(self.kit_view), name="keys_keyshare_kit"),
@@ -84,6 +86,10 @@ class KeyShareAdmin(GrowingAdmin):
     def approval_view(self, request: HttpRequest, key_id: UUID) -> HttpResponse:
         """Show the form that approves a reshare in a room in advance."""
         return approve_in_advance(self, request, key_id)
+
+    def owner_view(self, request: HttpRequest, key_id: UUID) -> HttpResponse:
+        """Show the form that asks for a key's new owner."""
+        return change_owner(self, request, key_id)
 
     def refresh_view(self, request: HttpRequest, key_id: UUID) -> HttpResponse:
         """Show the page that asks for new shares of a key."""

@@ -14,10 +14,11 @@ from console.toolkit.forms.decision import actor_of
 from console.toolkit.forms.terms import CallersChoiceForm, TermsForm
 from console.toolkit.wording.labels import Text
 from console.toolkit.wording.plans import only_asks_itself
-from keys.models import Policy
+from keys.models import ApiUser, Policy
 from peers.models import Plan
 from peers.plans.decisions import PlannedMove, terms_of, terms_set
 from peers.plans.state import read
+from peers.plans.terms import former_owner
 from vertex.errors import ApiError
 
 _ONCE = "You won't be asked again, unless you have backups."
@@ -56,8 +57,15 @@ class TermsPage(DecisionPage):
             more.append("keys_a_day")
         data = self.request.POST if self.request.method == "POST" else None
         initiator = state.members.name(state.content.initiator)
+        former = ApiUser.objects.get(id=former_id) if (former_id := former_owner(state.content)) else None
         return TermsForm(
-            data, state.members, initiator=initiator, quorum=state.content.new, more=more, terms=self.terms
+            data,
+            state.members,
+            initiator=initiator,
+            quorum=state.content.new,
+            more=more,
+            terms=self.terms,
+            former=former,
         )
 
     @property

@@ -36,6 +36,7 @@ def register_summarisers() -> None:
     register("custodian", kit_making.custodian_summary)
     register("policy_of_key", policies.policy_of_key_summary)
     register("policy_of_user", policies.policy_of_user_summary)
+    register("owner_of_key", policies.owner_of_key_summary)
     register("refresh_schedule", policies.schedule_summary)
     register("remove_rule", policies.remove_rule_summary)
     register("token_decimals", policies.token_decimals_summary)

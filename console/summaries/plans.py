@@ -211,7 +211,8 @@ def _proposed(plan: Statement) -> Iterator[Fact]:
 
 def _terms(statement: Statement) -> Iterator[Fact]:
     terms = statement["terms"]
-    yield "owner", format_html("the API user {}", bold(terms["owner"]))
+    former = ", as before this vertex left" if terms.get("is_former_owner") else ""
+    yield "owner", format_html("the API user {}{}", bold(terms["owner"]), former)
     callers, keys = listed(terms["callers"]), len(statement["plan"]["keys"])
     if callers and (closed := terms["keys_without_callers"]):
         callers = format_html("{}, but only with {} of {} keys", callers, keys - closed, keys)

@@ -1,14 +1,15 @@
 """Summaries of the decisions about policies, and about the tokens that they list."""
 
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import chain
 from typing import Any
 from uuid import UUID
 
 from django.utils.html import format_html
 
-from audit.risks import caution, danger
+from audit.risks import Risk, caution, danger
 from console.summaries.words import key_text, policies_text
-from console.toolkit.wording.labels import Fact, Text, bold, counted, quoted, whole
+from console.toolkit.wording.labels import Change, Fact, Text, bold, counted, quoted, whole
 from console.toolkit.wording.policy_change import change_warnings, move_advice, policy_changes, unchecked_warnings
 from console.toolkit.wording.rules import how_often, is_ordinary
 from console.toolkit.wording.summaries import Case, Summary
@@ -32,6 +33,31 @@ def policy_of_user_summary(case: Case) -> Summary:
     return _change_summary(case, format_html("the API user {} ({})", user, keys), "default policy")
 
 
+def owner_of_key_summary(case: Case) -> Summary:
+    """Return the summary of the decision to give a key to another API user."""
+    statement = case.statement
+    former, owner = bold(statement["owner_now"]), bold(statement["owner_then"])
+    wish = format_html("give {} to the API user {} instead of {}", key_text(case), owner, former)
+    final = "The owner can be changed again, but signatures it has already obtained remain valid."
+    text = format_html("Whoever has an API key of {} can then sign with this key.", owner)
+    warnings = [caution(text, "Check that user's API keys, and to whom they were shown.")]
+    warnings += _waiver_warnings(statement)
+    defaults = statement["default_policy_now"], statement["default_policy_then"]
+    if defaults[0] != defaults[1]:
+        replaced = "The new owner's default policy applies instead of the former owner's."
+        warnings.append(caution(replaced, "Check below that the key loses no rule that it needs."))
+    changes = chain([Change("owner", former, owner)], policy_changes(*defaults) if any(defaults) else ())
+    own_policy = (("the key's own policy", policies_text([policy])) for policy in [statement["policy"]])
+    replaces = ["owner_now", "owner_then", "policy", "default_policy_now", "default_policy_then", "waiver"]
+    return Summary(wish, final, warnings, own_policy, replaces=replaces, changes=changes)
+
+
+def _waiver_warnings(statement: Mapping[str, Any]) -> Iterator[Risk]:
+    if "waiver" in statement:
+        text = f"With the new policy, {statement['waiver'].replace('to judge', 'to check')}."
+        yield danger(text, "Reject unless you trust them with all funds.")
+
+
 def _change_summary(case: Case, holder: Text, noun: str) -> Summary:
     statement = case.statement
     now, then = (statement[name] and quoted(statement[name]["name"]) for name in ("policy_now", "policy_then"))
@@ -41,10 +67,7 @@ def _change_summary(case: Case, holder: Text, noun: str) -> Summary:
         wish = format_html("remove the {} {} from {}", noun, now, holder)
     else:
         wish = format_html("let {} sign without a {}", holder, noun)
-    warnings = []
-    if "waiver" in statement:
-        text = f"With the new policy, {statement['waiver'].replace('to judge', 'to check')}."
-        warnings.append(danger(text, "Reject unless you trust them with all funds."))
+    warnings = list(_waiver_warnings(statement))
     if KeyShare.LOST_POLICY in statement.get(_RECEIVED, ()):
         text = "The key's rules were lost when the database was restored, and it then signs again."
         warnings.append(caution(text, "Check that the new policy has all its earlier rules."))
@@ -98,8 +121,8 @@ def schedule_summary(case: Case) -> Summary:
 
 def token_decimals_summary(case: Case) -> Summary:
     """Return the summary of the decision to confirm a token's symbol and decimals."""
-    symbol, chain, contract, decimals = (case.statement[name] for name in _TOKEN)
-    token = whole(contract), chain_name(int(chain) if chain.isdecimal() else chain), bold(symbol)
+    symbol, network, contract, decimals = (case.statement[name] for name in _TOKEN)
+    token = whole(contract), chain_name(int(network) if network.isdecimal() else network), bold(symbol)
     wish = format_html("confirm that the token {} on {} is {}, with {}", *token, counted(decimals, "decimal"))
     final = "The name can be removed again, but a signature for a misread amount remains valid."
     warning = caution(

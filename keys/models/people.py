@@ -113,13 +113,18 @@ class ConsoleSession(AbstractBaseSession):
 
 
 class ApiUser(models.Model):
-    """Software that calls this vertex. `owner` is the operator who created it, and can't approve its calls."""
+    """Software that calls this vertex. `owner` is the operator who created it, and can't approve its calls.
+
+    A retired user has no API keys and gets no shares. Its row stays because the history of its former keys names it.
+    """
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     name = models.CharField(max_length=200, unique=True)
     owner = models.ForeignKey(Operator, null=True, blank=True, on_delete=models.PROTECT, related_name="api_users")
     default_policy = models.ForeignKey(Policy, null=True, blank=True, on_delete=models.PROTECT)
     created_at = models.DateTimeField(auto_now_add=True)
+    gave_up_keys = models.BooleanField(default=False, db_default=False, editable=False)  # to another user
+    retired_at = models.DateTimeField(null=True, editable=False)
 
     class Meta:
         verbose_name = "API user"

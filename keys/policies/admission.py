@@ -69,6 +69,12 @@ def check_default_policy(user: ApiUser, policy: Policy | None) -> None:
         _check_beside(content, share.policy_id, share)
 
 
+def check_new_owner(share: KeyShare, owner: ApiUser) -> None:
+    """Raise ApiError if a key can't have this user's default policy beside its own policy."""
+    if owner.default_policy is not None:
+        _check_beside(content_of(owner.default_policy), share.policy_id, share)
+
+
 class NeverSigns(ApiError):
     """The error for rules that no request could pass together."""
 

@@ -201,7 +201,7 @@ def attach_to_keys(shares: Sequence[KeyShare], policy: Policy | None, by: Author
     # Update all shares of each party, because a reshare may just have made a new one with the old policy.
     generations = KeyShare.objects.filter(identity_id__in=[share.identity_id for share in shares])
     generations.update(policy=policy, received_policies=[])
-    _apply(policy, generations)
+    apply_policy(policy, generations)
     for share in shares:
         if policy is not None:
             record_change("policy.attached", actor, str(share.id), policy=policy.id, before=share.policy_id)
@@ -215,7 +215,7 @@ def discard_received_rules(shares: QuerySet[KeyShare], by: Authority) -> None:
     shares.update(received_policies=[])
 
 
-def _apply(policy: Policy | None, shares: QuerySet[KeyShare]) -> None:
+def apply_policy(policy: Policy | None, shares: QuerySet[KeyShare]) -> None:
     """Do what follows for shares that have just got this policy, or have lost theirs."""
     take_over_counts(policy.rules.all() if policy is not None else (), shares)
     callers_changed.send(sender=Policy, shares=shares)
@@ -226,7 +226,7 @@ def _set_default(user: ApiUser, policy: Policy | None, by: Authority) -> None:
     before, actor = user.default_policy_id, actor_of(by, loosens=_loosens_default(user, policy))
     user.default_policy = policy
     user.save(update_fields=["default_policy"])
-    _apply(policy, KeyShare.objects.filter(user=user))
+    apply_policy(policy, KeyShare.objects.filter(user=user))
     record_change(
         "policy.of_user", actor, str(user.id), policy=policy.id if policy is not None else None, before=before
     )

@@ -17,7 +17,8 @@ STOPPING = _by_kind(
     {
         "A revoked credential, role or session is valid again, or a password suffices again.": """
             api_key.revoked user.deleted operator.disabled operator.ensured operator.logged_out
-            operator.password_changed operator.session_ended passkey.registered passkey.removed""",
+            operator.password_changed operator.session_ended passkey.registered passkey.removed
+            user.retired key.owner_changed""",
         "Older rules or callers apply again.": """
             policy.attached policy.caller_removed policy.callers_replaced policy.deleted policy.detached
             policy.grants_removed policy.of_user policy.rule_added policy.rule_removed policy.schedule_set
@@ -48,7 +49,7 @@ STOPPING = _by_kind(
 REVOKING = frozenset(
     {
         *("api_key.revoked", "user.deleted", "operator.disabled", "operator.password_changed"),
-        *("operator.session_ended", "passkey.removed", "custodian.removed"),
+        *("operator.session_ended", "passkey.removed", "custodian.removed", "user.retired", "key.owner_changed"),
         *("peer.removed", "peer.suspended", "standing_approval.ended"),
         *("policy.caller_removed", "policy.callers_replaced", "policy.grants_removed"),
     }

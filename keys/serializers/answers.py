@@ -280,6 +280,7 @@ class UserAnswer(serializers.Serializer[Any]):
     keys = serializers.IntegerField(help_text="Number of shares that the user has or had.")
     api_keys = serializers.IntegerField(help_text="Number of API keys that are currently valid.")
     created_at = serializers.DateTimeField(help_text="When the user was created.")
+    retired_at = serializers.DateTimeField(allow_null=True, help_text="When the user was retired, if it has been.")
 
 
 class UserListAnswer(serializers.Serializer[Any]):

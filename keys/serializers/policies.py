@@ -169,6 +169,16 @@ class KeyIdSerializer(RequestSerializer):
     key_id = KeyIdField()
 
 
+class OwnerOfKeySerializer(RequestSerializer):
+    synonyms = {"user_id": "owner owner_id"}
+
+    key_id = KeyIdField()
+    user_id = StrictUUIDField(help_text="ID of the API user that will own the key.")
+    callers_sign_anything = StrictBooleanField(
+        required=False, default=False, help_text="Confirms this permission, if the user's default policy has it."
+    )
+
+
 class PolicyOfUserSerializer(ChangeSerializer):
     references = "policy_id"
     synonyms = {"policy_id": "default"}

@@ -126,6 +126,7 @@ def _user(user: ApiUser) -> dict[str, Any]:
         "keys": user.key_count,  # type: ignore[attr-defined]  # see users_counted
         "api_keys": user.api_key_count,  # type: ignore[attr-defined]
         "created_at": user.created_at,
+        "retired_at": user.retired_at,
     }
 
 
@@ -161,7 +162,11 @@ class DeleteUser(AdminView):
     @refuses("user_id_not_exists", "user_has_associated_keys")
     @extend_schema(parameters=[UserSerializer], request=UserSerializer, responses={200: Empty})
     def delete(self, request: Request) -> Response:
-        """Delete a user that has no key shares. Fields may be in the body or the query."""
+        """Delete a user that has no key shares. Fields may be in the body or the query.
+
+        A user that has had keys is retired instead, once its shares are erased or belong to other users. It loses its
+        API keys, webhooks and name, but stays in the history of those keys.
+        """
         users.user_delete(
             user_id=valid(UserSerializer, body_or_query(request))["user_id"], actor=principal_in(request).actor
         )

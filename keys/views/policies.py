@@ -15,7 +15,7 @@ from keys.address_book.wording import Wording
 from keys.chains.table import is_recognised, read_request
 from keys.effects import stored_effects
 from keys.models import KeyShare, Policy, Rule, Scheme
-from keys.policies import attaching, editing, received_rules, schedules
+from keys.policies import attaching, editing, owners, received_rules, schedules
 from keys.policies.check import awaited_approval, explain
 from keys.selectors import fields_of
 from keys.serializers.policies import (
@@ -28,6 +28,7 @@ from keys.serializers.policies import (
     ExternalRuleSerializer,
     GrantsOfPolicySerializer,
     KeyIdSerializer,
+    OwnerOfKeySerializer,
     PoliciesAnswer,
     PolicyIdAnswer,
     PolicyIdSerializer,
@@ -251,6 +252,27 @@ class DefaultPolicy(PolicyChange):
         Without `policy_id` the default policy is removed. Two operators decide if a policy is replaced or removed, or
         if the new one has grants."""
         return self.change(request, attaching.user_policy_set, PolicyOfUserSerializer)
+
+
+class ChangeOwner(PolicyChange):
+    """POST /admin/change-key-owner"""
+
+    @refuses(
+        "key_id_not_exists",
+        "user_id_not_exists",
+        "policy_validation_failed",
+        "share_erased",
+        "key_operation_before_keygen",
+        "reshare_conflict",
+    )
+    @extend_schema(request=OwnerOfKeySerializer, responses={200: Empty, 202: Waiting()})
+    def post(self, request: Request) -> Response:
+        """Give a key to another API user. Two operators decide.
+
+        The key keeps its policy, spending counts and accounts, and the new owner's default policy replaces the former
+        owner's. The last approval fails while the key has unfinished requests or unmined payments.
+        """
+        return self.change(request, owners.key_owner_set, OwnerOfKeySerializer)
 
 
 class Evaluate(ApiView):

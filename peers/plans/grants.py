@@ -21,6 +21,7 @@ from peers.plans.members import fingerprint
 from peers.plans.standing import covering
 from peers.plans.state import KeyState, PlanState
 from peers.plans.succession import Successions
+from peers.plans.terms import default_owner
 from reshare.orders.attempt_orders import policy_confirms
 
 Policies = Sequence[Mapping[str, Any]]
@@ -68,7 +69,7 @@ def _numbers(state: PlanState, vertices: Collection[str]) -> list[int]:
 
 
 def _as_joiner(state: PlanState) -> list[Grant]:
-    owner = ApiUser.objects.filter(name=state.members.name(state.content.initiator)).first()
+    owner = ApiUser.objects.filter(default_owner(state)).first()
     keys = [KeyShare(user=owner or ApiUser())]
     keys += [KeyShare(user=approval.user, policy_id=approval.policy_id) for approval in covering(state)]
     names = set[str]().union(*callers_by_share(keys).values())

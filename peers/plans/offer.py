@@ -21,7 +21,7 @@ from peers.plans.facts import passed_on, title_of
 from peers.plans.grants import Policies, access_of, any_judges
 from peers.plans.party_proofs import rules_of_new_key
 from peers.plans.state import KeyState, PlanState
-from peers.plans.terms import Terms, lock_terms, policy_hash, waiver_condition
+from peers.plans.terms import Terms, default_owner, former_owner, lock_terms, policy_hash, waiver_condition
 from vertex.errors import ApiError, get_or_refuse
 
 
@@ -51,10 +51,14 @@ class Offer:
     @cached_property
     def owner(self) -> ApiUser | None:
         """The owner, or None if it is still to be created."""
-        users = ApiUser.objects.select_related("owner", "default_policy")
+        users = ApiUser.objects.select_related("owner", "default_policy").filter(retired_at=None)
         if self.terms.user_id is None:
-            return users.filter(name=self._initiator).first()
+            return users.filter(default_owner(self.state)).first()
         return get_or_refuse(users, "user_id_not_exists", "the owner does not exist", id=self.terms.user_id)
+
+    @cached_property
+    def _is_former_owner(self) -> bool:
+        return self.owner is not None and self.owner.id == former_owner(self.state.content)
 
     @cached_property
     def policy(self) -> Policy | None:
@@ -133,7 +137,8 @@ class Offer:
         whys = {why for rule in rules.values() if (why := why_unusable(rule))}
         found = [f"this vertex can't use a rule that is passed on: {why}. {advice}" for why in sorted(whys)[:5]]
         # One person can create a user with a peer's name, and keep its first API key.
-        if self.terms.user_id is None and self.owner is not None and api_keys_issued(self.owner):
+        is_named_after_peer = self.terms.user_id is None and not self._is_former_owner
+        if is_named_after_peer and self.owner is not None and api_keys_issued(self.owner):
             text = f"user_id: the API user {self.owner.name} has API keys, so it isn't the owner by default"
             found.append(f"{text}. Choose it or another user as the owner")
         if self.terms.callers and not all({*self.terms.callers} <= {*self._effective(group)} for group in self._groups):
@@ -196,6 +201,7 @@ class Offer:
         schedules = Counter((group.refresh_days, group.confirms_refresh) for group in self._groups for _ in group.keys)
         return {
             "api_keys_of_owner": owner and api_keys_issued(owner),
+            "is_former_owner": self._is_former_owner,
             "operator_of_owner": owner and owner.owner_name,
             "new_callers": state.members.names(new),
             "keys_by_callers": len(titles.keys() - {""}) > 1 and titles,

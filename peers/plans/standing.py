@@ -38,7 +38,7 @@ def standing_create(state: PlanState, *, keys_a_day: int, actor: str) -> None:
     """Extend the approval of this plan to later ones like it. It replaces an earlier standing approval of them."""
     key, peer = state.keys[0].row, state.members.peers[state.content.initiator]
     for earlier in StandingApproval.objects.filter(**_bound(state)).values_list("id", flat=True):
-        _end(earlier, actor)
+        end_standing_approval(earlier, actor)
     terms = {"user": state.plan.owner, "policy": key.policy, "policy_hash": key.policy_hash, "keys_a_day": keys_a_day}
     row = state.plan.standing = StandingApproval.objects.create(peer=peer, **terms, **_bound(state))
     data = {"id": str(row.id), "scheme": row.scheme, "threshold": row.threshold, "keys_a_day": keys_a_day}
@@ -71,10 +71,11 @@ def is_in_force(row: StandingApproval) -> bool:
 def standing_end(*, standing_id: UUID, actor: str) -> None:
     """End a standing approval. One operator is enough. Raise `not_found` if there is none with this id."""
     check_permission(actor, PROPOSE)
-    _end(standing_id, actor)
+    end_standing_approval(standing_id, actor)
 
 
-def _end(standing_id: UUID, actor: str) -> None:
+def end_standing_approval(standing_id: UUID, actor: str) -> None:
+    """End a standing approval in the caller's transaction, which has checked the actor's permission."""
     rows = StandingApproval.objects.select_for_update(of=("self",)).select_related("peer")
     row = get_or_refuse(rows, "not_found", "there is no such standing approval", id=standing_id)
     row.delete()

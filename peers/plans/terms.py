@@ -15,18 +15,21 @@ from django.db.models import Exists, OuterRef, Q
 from audit import services as audit
 from keys.models import ApiUser, KeyShare, Policy
 from keys.policies.content import content_of
+from keys.selectors import public_key_hex
 from peers.models import PlannedKey
+from peers.plans.content import PlanContent
 from peers.plans.state import PlanState
 from vertex.locks import locked_fairly
 
 MAX_KEYS_A_DAY = 1_000_000
+_LEFT = (KeyShare.State.SUPERSEDED, KeyShare.State.ERASED)  # unlike a discarded share, these have been in use
 
 
 class Terms(msgspec.Struct, frozen=True, omit_defaults=True):
     """The choices of this vertex's operators. None stands for the default.
 
-    * `user_id`: the owner. By default the user with the initiator's name, which is created if there is none. If that
-      user has API keys, operators must choose an owner.
+    * `user_id`: the owner. By default the `former_owner`, or else the user with the initiator's name, which is created
+      if there is none. If that user has API keys, operators must choose an owner.
     * `policy_id`: a policy of this vertex.
     * `take_rules`: whether the keys get the rules that the other vertices pass on. By default only without a policy.
     * `callers`: by default those of the policy, or else `Access.default_callers`, wherever the grant would count.
@@ -39,6 +42,27 @@ class Terms(msgspec.Struct, frozen=True, omit_defaults=True):
     callers: list[str] | None = None
     callers_sign_anything: bool = False
     keys_a_day: int = 0
+
+
+def former_owner(plan: PlanContent) -> UUID | None:
+    """Return the id of the user that last owned all of a plan's keys, before this vertex left them, or None."""
+    wanted = {(key.scheme, bytes.fromhex(key.public_key)) for key in plan.keys if key.public_key}
+    stored = [stored for _, key in wanted for stored in (key, b"\2" + key, b"\3" + key)]  # BIP340 omits the prefix
+    left = KeyShare.objects.filter(public_key__in=stored, state__in=_LEFT).order_by("created_at")
+    owners = {
+        (scheme, bytes.fromhex(public_key_hex(scheme, public_key) or "")): None if retired_at else user_id
+        for scheme, public_key, user_id, retired_at in left.values_list(
+            "scheme", "public_key", "user", "user__retired_at"
+        )
+    }
+    found = {owners.get(key) for key in wanted}
+    return found.pop() if len(found) == 1 else None
+
+
+def default_owner(state: PlanState) -> Q:
+    """Return the condition for the user that owns a plan's keys if operators choose none. It may not exist yet."""
+    former = former_owner(state.content)
+    return Q(id=former) if former else Q(name=state.members.name(state.content.initiator))
 
 
 def policy_hash(policy: Policy | None) -> str:
@@ -71,6 +95,6 @@ def lock_terms(state: PlanState, *terms: Terms) -> None:
     policies = Policy.objects.filter(id__in=ids)
     named = [*(chosen.callers or () for chosen in terms), *policies.values_list("callers", flat=True)]
     state.lock_peers(name for callers in named for name in callers)
-    owners = Q(id__in=[chosen.user_id for chosen in terms]) | Q(name=state.members.name(state.content.initiator))
+    owners = Q(id__in=[chosen.user_id for chosen in terms]) | default_owner(state)
     list(ApiUser.objects.select_for_update(no_key=True).filter(owners).order_by("id"))
     list(locked_fairly(Policy).filter(id__in=ids).order_by("name"))

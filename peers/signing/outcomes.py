@@ -110,8 +110,8 @@ def left_error(share: KeyShare) -> ApiError:
     """Return the error for a key whose last share at this vertex has ended."""
     err_type = "share_superseded" if share.state == KeyShare.State.SUPERSEDED else "share_erased"
     text = (
-        f"this share was {share.state} and this vertex no longer holds the key: send the request to a vertex in the "
-        "current quorum"
+        f"this share was {share.state} and this vertex no longer holds the key for this API user: send the request to "
+        "a vertex in the current quorum. If this vertex has joined again, its operators can change the key's owner"
     )
     return ApiError(err_type, text)
 

@@ -238,8 +238,9 @@ class ApproveSerializer(ConfirmationSerializer):
 
     user_id = StrictUUIDField(
         required=False,
-        help_text="ID of the API user that will own the new shares. Defaults to the user named after the initiator, "
-        "which is created without an API key if necessary. Required if that user has API keys.",
+        help_text="ID of the API user that will own the new shares. Defaults to their former owner if this vertex "
+        "has held the keys before. Otherwise it defaults to the user named after the initiator, which is created "
+        "without an API key if necessary, and is required if that user has API keys.",
     )
     policy_id = StrictUUIDField(
         required=False, help_text="ID of a policy for the new shares. It is copied if the callers or rules differ."

@@ -217,6 +217,11 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
     "users": (Vertex.users(limit=2), "GET /admin/list-users?limit=2", None),
     "api_keys": (Vertex.api_keys("U"), "GET /admin/list-api-keys?user_id=U", None),
     "revoke_api_key": (Vertex.revoke_api_key("p"), "DELETE /admin/revoke-api-key", {"api_key": "p"}),
+    "change_key_owner": (
+        Vertex.change_key_owner("K", "U"),
+        "POST /admin/change-key-owner",
+        {"key_id": "K", "user_id": "U"},
+    ),
     "delete_user": (Vertex.delete_user("U"), "DELETE /admin/delete-user", {"user_id": "U"}),
     "system_keys": (Vertex.system_keys(), "GET /admin/list-all-system-keys", None),
     "user_keys": (Vertex.user_keys("U"), "GET /admin/list-all-user-keys?user_id=U", None),

@@ -258,6 +258,7 @@ MAKERS: dict[str, Callable[[KeyShare], Decision]] = {
     "policy_of_key": lambda key: asked(
         "policy_of_key", changed(key, policy=policy("Old")).id, policy_id=str(policy("Limits").id)
     ),
+    "owner_of_key": lambda key: asked("owner_of_key", key.id, user_id=str(ApiUser.objects.create(name="payroll").id)),
     "policy_of_user": lambda key: asked("policy_of_user", key.user_id, policy_id=str(policy("Limits").id)),
     "token_decimals": _token_decimals,
     "remove_rule": _remove_rule,

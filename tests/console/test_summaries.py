@@ -80,6 +80,7 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
         [],
     ),
     "policy_of_key": (f"{OPERATOR} give {KEY} the policy “Limits” instead of “Old”.", "valid", [LIMIT]),
+    "owner_of_key": (f"{OPERATOR} give {KEY} to the API user payroll instead of treasury.", "valid", []),
     "policy_of_user": (
         f"{OPERATOR} give the API user treasury (1 key) the default policy “Limits”.",
         "valid",

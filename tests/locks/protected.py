@@ -66,6 +66,7 @@ FACTS = {
             "keys.shares.storage:share_row_from_journal": "it stores them with the share",
         },
     ),
+    "a key's owner": Fact(sets("keys_keyshare", "user_id"), f"{_POLICIES}owners:OwnerOfKey.carry_out", "Decision"),
     "a user's default policy": Fact(
         sets("keys_apiuser", "default_policy_id"), f"{_POLICIES}attaching:_set_default", "Authority"
     ),

@@ -5,6 +5,7 @@ import pkgutil
 
 import pytest
 from django.db import transaction
+from django.db.models import F
 from django.db.models.functions import Now
 
 from audit.models import Decision, Holding, Kit
@@ -23,6 +24,7 @@ STATEMENTS = {
     "the agreement that lifts a suspension": lambda: SharingOrder.objects.update(about={}),
     "a key's policy": lambda: KeyShare.objects.update(policy=None),
     "the rules of a key's old quorum": lambda: execute_later("UPDATE keys_keyshare SET received_policies = '[]'", []),
+    "a key's owner": lambda: KeyShare.objects.update(user=F("user")),
     "a user's default policy": lambda: ApiUser.objects.update(default_policy=None),
     "a policy's rules": lambda: Policy.rules.through.objects.all().delete(),
     "a policy's grants": lambda: Policy.objects.update(allows=["export"]),

@@ -68,7 +68,7 @@ PROPOSING = {
         "set-default-user-policy",
         "set-refresh-schedule",
     )
-}
+} | {"post /admin/change-key-owner"}
 CHECKED_IN = Path(__file__).resolve().parent.parent.parent / "docs" / "openapi.json"
 
 

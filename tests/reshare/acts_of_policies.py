@@ -20,7 +20,9 @@ from keys.models import ApiUser, KeyShare, NamedAddress, Policy, Rule, WebhookDe
 from keys.notifications.webhooks import endpoints, sending
 from keys.policies import approvals, attaching, callers, editing, schedules
 from keys.policies.check import policy_check
+from keys.policies.owners import OwnerOfKey
 from keys.policies.request import GuardedCall
+from keys.users import user_delete
 from tests.reshare.attempts import new_share
 from tests.reshare.full_disk import Act, new_operator, new_user
 
@@ -120,6 +122,19 @@ def policy_of_user() -> Act:
     return lambda: attaching.user_policy_set(user_id=someone.id, policy_id=policy.id, actor="admin")
 
 
+def owner_changed() -> Act:
+    arguments = {"user_id": str(ApiUser.objects.create(name="successor").id)}
+    decision = Decision(
+        state=Decision.State.TAKEN, decided_by="admin", subject=str(new_share().id), arguments=arguments
+    )
+    return transaction.atomic(lambda: OwnerOfKey().carry_out(decision))
+
+
+def user_retired() -> Act:
+    someone = ApiUser.objects.create(name="former", gave_up_keys=True)
+    return lambda: user_delete(user_id=someone.id, actor="admin")
+
+
 def call_asked() -> Act:
     return deletion_checked(share_with_rule(new_rule()))
 
@@ -185,6 +200,8 @@ POLICY_CALLS: dict[str, Callable[[], Act]] = {
     "policy.rule_removed": rule_removed_from_policy,
     "policy.attached": policy_attached,
     "policy.detached": policy_detached,
+    "key.owner_changed": owner_changed,
+    "user.retired": user_retired,
     "policy.of_user": policy_of_user,
     "policy.denied": lambda: deletion_checked(share_with_rule(new_rule("allowed_actions", actions=["sign"]))),
     "policy.grants_removed": grants_removed,

@@ -98,6 +98,15 @@ def register(share: KeyShare, path: Sequence[int]) -> Account:
     return account
 
 
+def register_all(user: ApiUser, share: KeyShare, paths: Iterable[Sequence[int]]) -> None:
+    """Make the addresses at these paths accounts of a user. Skip paths without an address, and addresses it has."""
+    public_key = bytes(share.public_key or b"")
+    _add(user, {address_of(public_key): public_key})
+    found = {address: path for path in paths if (address := address_at(public_key, share.chain_code, path))}
+    rows = [Account(user=user, address=each, public_key=public_key, path=list(found[each])) for each in sorted(found)]
+    Account.objects.bulk_create(rows, ignore_conflicts=True, batch_size=BATCH)
+
+
 def accounts_of(share: KeyShare) -> QuerySet[Account]:
     """Return the accounts of an ECDSA key that has a public key. The row of its own address is the oldest."""
     public_key = bytes(share.public_key or b"")

@@ -7,7 +7,7 @@ from uuid import UUID
 
 from django import forms
 from django.core.exceptions import ValidationError
-from django.db.models import Q
+from django.db.models import Q, QuerySet
 
 from audit.names import uuids_in
 from console.toolkit.forms.fields import Number, ServiceForm, Several, Text, Tick, whole_number
@@ -74,8 +74,10 @@ def vertices_field(label: str, labels: dict[str, str], help_text: str = "", *, r
 class _Row(Text):
     """A user or a policy, by its name or id. Its value is the id, or None for `default` if there is one."""
 
-    def __init__(self, label: str, model: type[ApiUser | Policy], default: str | None, help_text: str) -> None:
-        self._rows = model.objects.all()
+    def __init__(
+        self, label: str, rows: QuerySet[ApiUser] | QuerySet[Policy], default: str | None, help_text: str
+    ) -> None:
+        self._rows = rows
         listed = list(self._rows.order_by("name").values_list("id", "name")[: OFFERED + 1])
         self._typed = len(listed) > OFFERED
         if self._typed:
@@ -116,7 +118,8 @@ class _KeysADay(Number):
 class TermsForm(RequestForm):
     """The owner, the rules and the callers of keys. `more` has the optional fields `take_rules` and `keys_a_day`.
 
-    `quorum` has the vertices that will hold shares. Only they can ask for signatures.
+    `quorum` has the vertices that will hold shares. Only they can ask for signatures. `former` is the user that
+    owned the keys before this vertex left them.
     """
 
     def __init__(
@@ -128,18 +131,19 @@ class TermsForm(RequestForm):
         quorum: Iterable[str],
         more: Sequence[str] = (),
         terms: Terms | None = None,
+        former: ApiUser | None = None,
     ) -> None:
         super().__init__(data, members, initial=_initial(terms or Terms()))
         fields = {
             "user_id": _Row(
                 "Owner",
-                ApiUser,
-                self.default_owner(initiator),
+                ApiUser.objects.filter(retired_at=None),
+                f"the former owner, {former.name}" if former else self.default_owner(initiator),
                 "The API user that owns the key at this vertex. Its default policy applies too.",
             ),
             "policy_id": _Row(
                 "Policy",
-                Policy,
+                Policy.objects.all(),
                 "no policy of this vertex",
                 "If the key needs extra rules or different permissions, it gets a copy of this policy.",
             ),
@@ -187,6 +191,15 @@ class TermsForm(RequestForm):
         """Return the fields of `Terms` from a valid form."""
         given = {name: value for name, value in self.cleaned_data.items() if name in Terms.__struct_fields__}
         return given | {"callers": [] if self.cleaned_data["no_callers"] else given["callers"] or None}
+
+
+class OwnerForm(ServiceForm):
+    """A key's new owner."""
+
+    def __init__(self, data: Any) -> None:
+        super().__init__(data)
+        users = ApiUser.objects.filter(retired_at=None)
+        self.fields["user_id"] = _Row("New owner", users, None, "Its default policy will apply to the key.")
 
 
 class CallersChoiceForm(forms.Form):

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from types import SimpleNamespace
 from typing import Any
 from unittest.mock import Mock
+from uuid import UUID
 
 import pytest
 from coincurve import PublicKey as Point
@@ -139,7 +140,7 @@ def answer(route: str, key_id: str, user: Api, admin: Api) -> tuple[int, str]:
     """Return the status and the body of a route's answer to a valid call, and undo the call."""
     view, wanted = ROUTES[route]
     with transaction.atomic():
-        values = VALUES | {"key_id": key_id, "policy_id": str(policy_of().id)}
+        values = VALUES | {"key_id": key_id, "policy_id": str(policy_of().id), "user_id": str(UUID(int=1))}
         query = (
             "&".join(f"{name}={value}" for name, value in sample(wanted.query, values).items()) if wanted.query else ""
         )

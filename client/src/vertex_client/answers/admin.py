@@ -28,6 +28,7 @@ class User:
     keys: int
     api_keys: int
     created_at: datetime
+    retired_at: datetime | None = None
 
 
 @dataclass(frozen=True)

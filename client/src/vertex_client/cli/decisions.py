@@ -71,7 +71,8 @@ def approve(
     decision: DecisionId,
     *,
     user: Annotated[
-        str | None, typer.Option(help="Id of the user who will own the key. Default: a user named after the initiator")
+        str | None,
+        typer.Option(help="Id of the key's owner. Default: its former owner, or a user named after the initiator"),
     ] = None,
     policy: Annotated[str | None, typer.Option(help="The id of this vertex's policy for the key")] = None,
     take_rules: Annotated[

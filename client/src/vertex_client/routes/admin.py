@@ -68,7 +68,7 @@ class AdminRoutes:
 
     @Route
     def delete_user(self, user_id: str) -> Call[None]:
-        """Delete a user that has no key shares."""
+        """Delete a user that has no key shares, or retire one whose shares are all erased."""
         return Call("DELETE", "/admin/delete-user", read_nothing, {"user_id": user_id}, as_admin=True)
 
     @Route

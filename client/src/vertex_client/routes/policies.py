@@ -25,8 +25,8 @@ T = TypeVar("T")
 class Terms(TypedDict, total=False):
     """The terms on which a vertex takes a share of a new key, or of a key whose quorum it joins. None is the default.
 
-    * `user_id`: the key's owner at this vertex. By default a user that is named after the initiator, unless it
-      has API keys.
+    * `user_id`: the key's owner at this vertex. By default its former owner there, or else a user that is named
+      after the initiator, unless it has API keys.
     * `policy_id`: a policy of this vertex for the key.
     * `take_rules`: take the rules that the other parties pass on. By default True, unless there is a `policy_id`.
     * `callers`: the peers that may ask for signatures, or `[]` for none. By default the key's other parties, if a rule
@@ -189,6 +189,16 @@ class PolicyRoutes:
     def detach_policy_from_key(self, key_id: str) -> Call[PolicyChange]:
         """Remove the policy of a key."""
         return _post("detach-policy-from-key", read(PolicyChange), key_id=key_id)
+
+    @Route
+    def change_key_owner(
+        self, key_id: str, user_id: str, *, callers_sign_anything: bool | None = None
+    ) -> Call[PolicyChange]:
+        """Give a key to another user. Two operators decide.
+
+        `callers_sign_anything` confirms the waiver of that user's default policy, if it has one."""
+        body = without_none(key_id=key_id, user_id=user_id, callers_sign_anything=callers_sign_anything)
+        return Call("POST", "/admin/change-key-owner", read(PolicyChange), body, as_admin=True)
 
     @Route
     def set_default_user_policy(
