@@ -12,7 +12,7 @@ from vertex_input.values import unquoted
 from audit import chain
 from audit.files import Events, UnreadableInput, heads_in, open_parts, read_heads, read_key
 from audit.findings import Findings
-from audit.heads import OWN, SEEN, Head, PublicKey
+from audit.heads import OWN, SEEN, Head, KeyChange, PublicKey
 
 __all__ = ["BEGINNING", "Checks", "Report", "UnreadableInput", "parse_claim", "read_heads", "read_key", "verify_files"]
 
@@ -37,15 +37,31 @@ class Checks:
         yield from self.claims
         yield from (head.claim for head in (*own, *self.against))
 
-    def check_signatures(self, own: Iterable[Head]) -> None:
-        """Check the signatures of all heads, first of those in the log (`own`). Raise Broken if one is wrong."""
+    def check_signatures(self, own: Iterable[Head], changes: Sequence[KeyChange] = ()) -> None:
+        """Check the signatures of all heads, first of those in the log (`own`). Raise Broken if one is wrong.
+
+        `changes` must be covered by a head that `key` has signed.
+        """
         for head in own:
             if head.format != OWN:
                 raise chain.Broken(head.seq, "the log contains a head signed by a peer")
         for head in (*own, *self.against):
-            keys = self.witness_keys if head.format == SEEN else (self.key,) if self.key else ()
-            if keys:
-                head.check(keys)
+            if head.format == SEEN and self.witness_keys:
+                head.check(self.witness_keys)
+            elif head.format == OWN and self.key:
+                head.check([self.key, *(change.previous for change in changes if head.seq < change.seq)])
+
+    def covered_changes(self, own: Iterable[Head], stated: Sequence[KeyChange]) -> list[KeyChange]:
+        """Return the key changes of a verified chain that the given key vouches for.
+
+        Raise UnreadableInput if the log goes on after that key's replacement, because the key may have been stolen.
+        """
+        last = max((head.seq for head in own), default=0)
+        covered = [change for change in stated if change.seq <= last]
+        if replaced := [change for change in covered if change.previous == self.key]:
+            text = f"the vertex replaced this key in event {replaced[0].seq}"
+            raise UnreadableInput(f"{text}: pass its present key, which also verifies the earlier events")
+        return covered
 
     @contextmanager
     def reading(self, parts: Iterable[Lines], own: Iterable[Head]) -> Iterator[Events]:
@@ -106,7 +122,7 @@ def verify_files(paths: Sequence[Path], checks: Checks) -> Report:
             events.refuse_damage()
             cause = "the file was truncated or exported before a head was signed, or the later segments are missing"
             raise chain.Broken(report.seq, f"no signed head follows: {cause}")
-        checks.check_signatures(own)
+        checks.check_signatures(own, checks.covered_changes(own, findings.key_changes))
     return report
 
 

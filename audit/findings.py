@@ -7,6 +7,7 @@ from typing import Self
 
 from audit import chain
 from audit.files import UnreadableInput
+from audit.heads import RENEWED, KeyChange
 from audit.passkey_proofs import SignatureCheck
 
 SEALED = "audit.sealed"
@@ -23,6 +24,7 @@ class Findings:
 
     def __init__(self) -> None:
         self._faults: list[chain.Broken] = []
+        self.key_changes: list[KeyChange] = []  # those that the log states, in order
         self._unlisted = 0
         self._starts: set[str] = set()  # the numbers of the check's and of each segment's first event
         self._sealed: set[tuple[str, str]] = set()  # the number and hash of each segment's last event
@@ -38,6 +40,8 @@ class Findings:
             if entry.action == SEALED:
                 self._starts.add(str(entry.data.get("first")))
                 self._sealed.add((str(entry.data.get("last")), str(entry.data.get("hash"))))
+            if entry.action == RENEWED:
+                self.key_changes.append(KeyChange.stated_in(entry))
             try:
                 if passkeys:
                     signatures(entry)

@@ -22,6 +22,7 @@ from audit import chain
 PREFIX = '{"head":'
 OWN = "vertex-audit-head/1"
 SEEN = "vertex-audit-seen/1"
+RENEWED = "node.renewed"  # the event that names the vertex's previous key
 _FIELDS = {
     OWN: {"format", "vertex", "seq", "hash", "time"},
     SEEN: {"format", "vertex", "party", "number", "receipt", "seq", "hash", "time"},
@@ -131,3 +132,22 @@ class PublicKey:
         except InvalidSignature:
             return False
         return True
+
+
+@dataclass(frozen=True, slots=True)
+class KeyChange:
+    """A renewal of the vertex's identity key in event `seq`. Heads of earlier events may be signed by `previous`.
+
+    Anybody can write such an event, so it counts only if a head that the present key has signed covers it.
+    """
+
+    seq: int
+    previous: PublicKey
+
+    @classmethod
+    def stated_in(cls, entry: chain.Entry) -> Self:
+        """Read an event of the type `RENEWED`. Raise Broken if it names no key."""
+        try:
+            return cls(entry.seq, PublicKey.from_pem(str(entry.data.get("previous_key")).encode()))
+        except ValueError as error:
+            raise chain.Broken(entry.seq, "doesn't name the vertex's previous key") from error

@@ -10,7 +10,7 @@ from audit import chain, selectors
 from audit.exported import Checks, Report
 from audit.files import heads_in, open_parts
 from audit.findings import Findings
-from audit.heads import Head, PublicKey
+from audit.heads import RENEWED, Head, KeyChange, PublicKey
 from audit.models import AuditHead, Event
 
 _CHUNK = 1000
@@ -51,13 +51,21 @@ def verify_table(checks: Checks, segments: Sequence[Path] = ()) -> Report:
         report = checks.verify(joined(sealed, _entries()), heads, findings)
         if bad is not None:
             raise bad
-        checks.check_signatures(heads)
+        checks.check_signatures(heads, checks.covered_changes(heads, findings.key_changes))
     return report
 
 
-def verify_next_head(after: chain.Claim, key: PublicKey) -> None:
-    """Raise Broken unless the events in the database lead from `after` to a head that `key` has signed."""
-    row = AuditHead.objects.filter(seq__gte=after.seq).order_by("seq").first()
+def key_changes() -> list[KeyChange]:
+    """Return the renewals of the vertex's key that are not archived, in order."""
+    return [KeyChange.stated_in(event.entry) for event in Event.objects.filter(action=RENEWED).order_by("seq")]
+
+
+def verify_next_head(after: chain.Claim, key: PublicKey, *, covering: int = 0) -> None:
+    """Raise Broken unless the events in the database lead from `after` to a head that `key` has signed.
+
+    That head also covers the event with the number `covering`.
+    """
+    row = AuditHead.objects.filter(seq__gte=max(after.seq, covering)).order_by("seq").first()
     if row is None:
         raise chain.Broken(after.seq, "no signed head covers it")
     head = _head(row)

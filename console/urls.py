@@ -6,6 +6,7 @@ from django.urls import path
 from console.pages.account import PasswordPage, account_page
 from console.pages.changes import changes_page
 from console.pages.payment_list import payments_page
+from console.pages.renewal import renewal_page
 from console.pages.search import search_page
 from console.pages.sign_in import SignInPage, from_provider, passkey_page, to_provider
 from console.pages.wallet_payments import payment_page, unmined_page
@@ -23,5 +24,6 @@ urlpatterns = [
     path("search/", admin.site.admin_view(search_page), name="search"),
     path("account/", admin.site.admin_view(account_page), name="account"),
     path("changes/", admin.site.admin_view(changes_page), name="changes"),
+    path("renewal/", admin.site.admin_view(renewal_page), name="renewal"),
     path("password_change/", admin.site.admin_view(PasswordPage.as_view())),
 ]

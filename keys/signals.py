@@ -8,6 +8,7 @@
   QuerySet of all generations.
 * `user_retired`: `actor` has retired the API user `user`.
 * `database_restored`: a restore of the database was found, and its open decisions are marked as revived.
+* `identity_renewed`: the vertex has made the `switch`, from the key with the public half `previous_pem`.
 """
 
 from django.dispatch import Signal
@@ -18,3 +19,4 @@ callers_changed = Signal()
 database_restored = Signal()
 owner_changed = Signal()
 user_retired = Signal()
+identity_renewed = Signal()

@@ -6,7 +6,7 @@ letters have types of their own in the JWT's header. Plans start with ``vertex-p
 and receipts with ``vertex-receipt``.
 """
 
-from typing import Any
+from typing import Any, NamedTuple
 
 import jwt
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -32,6 +32,14 @@ _AAD = b"vertex/node/es256/1"
 
 class WrongKeystore(KeystoreError):
     """The error if the database and the keystore don't belong together. The process must then use neither of them."""
+
+
+class SealedKey(NamedTuple):
+    """An identity key, with its private half encrypted under `data_key`. `Node` and `Renewal` have these columns."""
+
+    public_pem: str
+    sealed_secret: bytes
+    data_key: str
 
 
 def public_pem() -> str | None:
@@ -97,32 +105,42 @@ def sign_jwt(claims: dict[str, Any], *, kind: str = "JWT") -> str:
 def private_key() -> ec.EllipticCurvePrivateKey:
     """Return the private half of the vertex's identity key. Called by workers."""
     node = ensure_node()
-    secret = keystore().keys.unwrap(node.data_key, bytes(node.sealed_secret), _AAD)
+    return open_key(SealedKey(node.public_pem, bytes(node.sealed_secret), node.data_key))
+
+
+def open_key(sealed: SealedKey) -> ec.EllipticCurvePrivateKey:
+    """Decrypt an identity key. Raise KeyGone or Tampered if the keystore can't. Called by workers."""
+    secret = keystore().keys.unwrap(sealed.data_key, sealed.sealed_secret, _AAD)
     key = load_der_private_key(secret, password=None)
     if not isinstance(key, ec.EllipticCurvePrivateKey):
         raise KeystoreError("the vertex's identity key is not an elliptic-curve key")
     return key
 
 
-def _make() -> Node:
+def pem_of(key: ec.EllipticCurvePrivateKey) -> str:
+    """Return the public half of an identity key as PEM."""
+    return key.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode()
+
+
+def new_key() -> SealedKey:
+    """Generate an identity key, and encrypt it under a data key of its own. Called by workers."""
     key = ec.generate_private_key(ec.SECP256R1())
     secret = key.private_bytes(Encoding.DER, PrivateFormat.PKCS8, NoEncryption())
     ref = keystore().keys.make()
-    node = Node(
-        keystore_id=keystore().id,
-        public_pem=key.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode(),
-        sealed_secret=keystore().keys.wrap(ref, secret, _AAD),
-        data_key=ref,
-    )
+    return SealedKey(pem_of(key), keystore().keys.wrap(ref, secret, _AAD), ref)
+
+
+def _make() -> Node:
+    node = Node(keystore_id=keystore().id, **new_key()._asdict())
     try:
         with transaction.atomic():
             node.save(force_insert=True)
             data = {"keystore": node.keystore_id, "public_key": node.public_pem}
             audit.record(action="node.created", actor="system", subject=settings.VERTEX_NAME, data=data)
     except IntegrityError:  # another worker was faster, so use its row
-        keystore().keys.destroy(ref)
+        keystore().keys.destroy(node.data_key)
         return Node.objects.get()
     except BaseException:  # the database row was not stored, so destroy its key
-        keystore().keys.destroy(ref)
+        keystore().keys.destroy(node.data_key)
         raise
     return node

@@ -78,6 +78,7 @@ def _bind_signals() -> None:
         callers_changed,
         database_restored,
         generation_changed,
+        identity_renewed,
         owner_changed,
         restored_share_agreed,
         user_retired,
@@ -88,6 +89,7 @@ def _bind_signals() -> None:
     from peers import owners as owners_of_requests
     from peers.parties import statements
     from peers.plans import waking
+    from peers.renewal.switching import on_identity_renewed
     from peers.signals import peer_admitted, peer_barred
     from reshare import owners as owners_of_reshares
     from reshare.orders.attempt_orders import order_abort, order_deletion
@@ -110,6 +112,7 @@ def _bind_signals() -> None:
     owner_changed.connect(owners_of_reshares.on_owner_changed)
     owner_changed.connect(handover.on_owner_changed)
     user_retired.connect(owners_of_requests.on_user_retired)
+    identity_renewed.connect(on_identity_renewed)
     step_taken.connect(note_step)
     process_started.connect(contact_checks.watch_parts)
     process_started.connect(secret_changes.on_process_started)
@@ -177,6 +180,7 @@ def _bind_decisions() -> None:
     from peers.kits.custodians import EnrolCustodian
     from peers.kits.decision import MakeKit
     from peers.plans.decisions import NewKey, PlannedMove
+    from peers.renewal.orders import SwitchCard
     from peers.services.accepting import AcceptPeer, AcceptPeers
     from peers.services.suspending import ResumePeer
     from reshare.ledger.decisions import DESTROYED
@@ -194,6 +198,6 @@ def _bind_decisions() -> None:
     policies = *CALLS, PolicyOfKey(), PolicyOfUser(), RemoveRule(), ChangeSchedule(), TokenDecimals()
     reshares = *CHOICES.values(), PlannedMove(), BackupsDestroyed()
     ledger = DESTROYED, LOST, FOUND, STOLEN, REFUSED, KEYSTORE_UNCOPIED
-    peers = AcceptPeer(), AcceptPeers(), ResumePeer(), NewKey(), MakeKit(), EnrolCustodian()
+    peers = AcceptPeer(), AcceptPeers(), ResumePeer(), SwitchCard(), NewKey(), MakeKit(), EnrolCustodian()
     for decision_kind in (*shares, *access, *policies, *reshares, *ledger, *peers, *orders.KINDS):
         register(decision_kind)

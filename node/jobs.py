@@ -36,6 +36,7 @@ from peers.models import Peer
 from peers.parties import exchange as parties
 from peers.plans import waking
 from peers.plans.orders import delete_old_plans
+from peers.renewal import steps as renewal
 from peers.schedule import starting
 from peers.signing import awaited, replies, unfinished
 from relay.client import failing_fast
@@ -132,6 +133,7 @@ JOBS = (
     _housekeeping("decision-expiry", expire_decisions),
     _housekeeping("kept-backups", review_decisions),
     _housekeeping("futile-decisions", withdraw_futile_decisions),
+    _housekeeping("renewal", renewal.request_steps),
     _housekeeping("old-plans", delete_old_plans),
     _housekeeping("counted-refusals", audit.record_counted_refusals),
     _housekeeping("own-audit-head", request_head),

@@ -17,7 +17,7 @@ import structlog
 from django.conf import settings
 from django.db import connections
 
-from keys.sessions.inboxes import inboxes_at, separate_inboxes
+from keys.sessions.inboxes import are_inboxes_exposed, inboxes_at, separate_inboxes
 from node.jobs import Job, due_jobs, run_jobs
 from node.news import follow_relay, keep_letterboxes, relay_urls
 from node.notices.watching import watch_notices
@@ -33,6 +33,7 @@ LISTEN_LOCK = 0x7665_7274  # number of the database lock that only one `listen` 
 ROLE = "listen"  # the queue that its replicas share in `vertex.contacts`
 RETRY_IN = 1.0  # seconds until the next try, if the lock is taken or a back end does not answer
 LEAVE_FOR = 10.0  # seconds for which a process that yields leaves the lock to its replicas
+CHECK_INBOXES = 15  # sweeps between two checks whether the inboxes must be replaced
 _terminated = Event()
 
 
@@ -81,8 +82,8 @@ def stand_by(lock: ProcessLock) -> None:
 def listen(inboxes: dict[str, list[str]], lock: ProcessLock) -> None:
     """Receive the notifications for these inboxes, by their relay's URL, and queue due work regularly.
 
-    Return if a replica should take over, or if the lock is lost because its connection broke. The caller must then
-    release the lock, and get it again before it goes on.
+    Return if a replica should take over, if the inboxes must be replaced, or if the lock is lost because its connection
+    broke. The caller must then release the lock, and get it again before it goes on.
     """
     stop = Event()
     postponed: list[Job] = []
@@ -95,6 +96,8 @@ def listen(inboxes: dict[str, list[str]], lock: ProcessLock) -> None:
     try:
         for number in count():
             if _terminated.is_set() or contacts.yields(ROLE):
+                return
+            if number % CHECK_INBOXES == CHECK_INBOXES - 1 and call_safely(are_inboxes_exposed):
                 return
             if contacts.cut_off_since():
                 record_interruption()  # the peers' answers can't arrive, so their silence is not their fault

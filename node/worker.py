@@ -17,6 +17,7 @@ from keys import clock
 from keys.calls.sealed_secrets import ensure_box
 from keys.erasures.epochs import worker_epochs
 from keys.erasures.uncopied import declare_uncopied
+from keys.identity_switch import complete_switch
 from keys.safeguards.host_changes import MarkKeeper, check_restore
 from keys.vertex_identity import ensure_node
 from keystore import KeystoreError
@@ -91,8 +92,9 @@ def _prepare() -> None:
     worker_epochs()
     ensure_node()
     ensure_box()
-    ensure_card()
     check_restore()
+    complete_switch()
+    ensure_card()
     if settings.VERTEX_KEYSTORE_UNCOPIED:
         declare_uncopied(clock.now())  # it also covers the erasures from before it was set
 

@@ -16,7 +16,7 @@ from django.db.models import F, Q, QuerySet
 from django.db.models.functions import Now
 
 from audit.peer_names import peers_by_digits
-from keys import clock
+from keys import clock, vertex_identity
 from keys.cards.signed import digits_of
 from keys.erasures.facts import Claim
 from keys.erasures.memory import SETTLE
@@ -31,7 +31,7 @@ from peers.letters.kinds import MAX_LISTED, Parties, WhichParties
 from peers.letters.opening import MAX_SKEW, ReceivedLetter
 from peers.letters.sending import send_if_possible
 from peers.models import Peer, QueuedClaim
-from peers.own_keys import own_keys
+from peers.own_keys import follow_renewal, own_keys
 from reshare.models import Reshare
 from vertex.celery import enqueue
 from vertex.scheduling import age_backoff_expression, claim_due
@@ -62,6 +62,7 @@ def claims_task() -> None:
 
 
 def _signed_claims(share_ids: Collection[UUID]) -> list[Claim]:
+    follow_renewal(vertex_identity.public_pem())
     return [claim.signed(own_keys().identity) for claim in own_claims(Q(id__in=share_ids), at=clock.now())]
 
 

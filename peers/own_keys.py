@@ -43,6 +43,12 @@ def own_keys() -> OwnKeys:
     return _keys_in(keystore().id)
 
 
+def follow_renewal(pem: str | None) -> None:
+    """Drop the keys in memory unless they belong to this present identity key. Another worker may have renewed it."""
+    if pem is not None and vertex_identity.pem_of(own_keys().identity) != pem:
+        _keys_in.cache_clear()
+
+
 @lru_cache(maxsize=1)
 def _keys_in(keystore_id: str) -> OwnKeys:
     return OwnKeys.of(vertex_identity.private_key())

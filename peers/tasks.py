@@ -14,6 +14,7 @@ from peers.missing_shares import missing_shares_task
 from peers.models import Plan
 from peers.parties.exchange import which_parties_task
 from peers.plans.steps import step
+from peers.renewal.steps import renewal_task
 from peers.revived import ask_task as ask_revived_task
 from peers.schedule.starting import scheduled_refreshes_task
 from peers.signing.awaited import decided_task

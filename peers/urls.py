@@ -3,7 +3,7 @@
 from django.urls import URLPattern, path
 
 from keys.urls import SCHEMES
-from peers.views import approvals, kits, operations, peers, plans, signing
+from peers.views import approvals, kits, operations, peers, plans, renewal, signing
 
 urlpatterns: list[URLPattern] = [
     # Django tries the routes in order, so the most frequent calls come first.
@@ -17,6 +17,9 @@ urlpatterns: list[URLPattern] = [
     path("operations/<str:operation_id>", operations.OperationView.as_view()),
     path("operations/<str:operation_id>/cancel", operations.CancelOperation.as_view()),
     path("card", peers.OwnCardView.as_view()),
+    path("renewal", renewal.RenewalView.as_view()),
+    path("renewal/switch", renewal.Switch.as_view()),
+    path("renewal/continue", renewal.Continue.as_view()),
     path("peers", peers.Peers.as_view()),
     path("peers/<str:name>", peers.PeerView.as_view()),
     path("peers/<str:name>/suspend", peers.Suspend.as_view()),

@@ -70,6 +70,8 @@ ROUTES: dict[Decider, dict[str, str]] = {
     Decider.ONE_OPERATOR: dict.fromkeys(
         (
             "GET /admin/create-user",
+            "POST /renewal",
+            "POST /renewal/continue",
             "DELETE /admin/delete-user",
             "DELETE /admin/revoke-api-key",
             "POST /admin/stop",
@@ -122,6 +124,7 @@ ROUTES: dict[Decider, dict[str, str]] = {
         "POST /ledger/refused": "erasure_refused",
         "POST /ledger/uncopied": "keystore_uncopied",
         "POST /reshares/{name}/confirm-deletion": "deletion",
+        "POST /renewal/switch": "renewal",
         "POST /moves/{move_id}/approve": "move",
         "POST /reshares/{name}/agree": "agree",
         "POST /reshares/{name}/carry": "carry",

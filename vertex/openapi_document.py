@@ -59,6 +59,7 @@ _TAGS = {
     "address-book": "policies",
     "approvals": "policies",
     "card": "peers",
+    "renewal": "peers",
     "create-room": "rooms",
     "custodian-challenges": "kits",
     "custodians": "kits",

@@ -341,6 +341,7 @@ SPECTACULAR_SETTINGS = {
         "OperationState": "keys.models.Operation.State",
         "PartState": "keys.serializers.progress.PART_STATES",
         "PeerState": "peers.views.serializers.STATES",
+        "RenewalState": "peers.views.renewal.STATE_NAMES",
         "ReshareRole": "reshare.models.Reshare.Role",
         "ReshareState": "reshare.models.Reshare.State",
     },

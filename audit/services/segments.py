@@ -53,12 +53,14 @@ def seal(*, directory: Path, before: datetime, key: PublicKey, still_read: Colle
             _write(found, end)
         # Don't check the passkeys' signatures here, because a forged decision must not prevent the sealing.
         report = verify_files([found], Checks(after=after, passkeys=False))
-        Checks(key=key).check_signatures(heads_in(open_parts([found])))
+        changes = log.key_changes()
+        Checks(key=key).check_signatures(heads_in(open_parts([found])), changes)
         if not selectors.log_contains(report.seq, report.hash):
             text = f"is in {found}, but not in the database, which was restored. Keep this file in another directory"
             raise chain.Broken(report.seq, text)
-        if report.signed != report.seq:
-            log.verify_next_head(chain.Claim(report.seq, report.hash, str(found)), key)
+        if report.signed != report.seq or changes:
+            last_change = changes[-1].seq if changes else 0
+            log.verify_next_head(chain.Claim(report.seq, report.hash, str(found)), key, covering=last_change)
         _check_sent(report.seq)
         path = found.replace(directory / f"{name}-{report.seq:012}.jsonl")
         _sync(directory)

@@ -159,6 +159,8 @@ def _change(keys: Sequence[Mapping[str, Any]], vertices: Vertices, name_of: Call
     # Until all vertices have checked a plan, the facts lack the parties that stay.
     if any("joining" in key["new"] and not key["new"]["parties"] for key in keys):
         return format_html("{}", "")
+    if keys and "renews" in keys[0]["new"]:
+        return plan_words.renewal_text(keys[0]["new"]["renews"])
     thresholds = [(key["old"]["threshold"], key["new"]["threshold"]) for key in keys]
     return change_text(only_in("old", "new"), only_in("new", "old"), thresholds)
 

@@ -26,6 +26,7 @@ from console.pages.decisions import agreement_on, current_question, decision_url
 from console.pages.overview_keys import Status
 from console.pages.people import ROTATE, seen_keys_url
 from console.pages.plans import open_request_lines
+from console.pages.renewal import remaining_text
 from console.toolkit.drawings import Chart, bar_chart
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.status import skipped
@@ -42,6 +43,7 @@ from keys.safeguards import lost_periods
 from keys.selectors import public_key_hex
 from node.health import readiness
 from peers.alarms import UNFINISHED, alarming_peers
+from peers.renewal.progress import progress, running_renewal
 from reshare.models import Reshare, ShareReport
 from reshare.orders.bulk_deletions import covered_items
 from reshare.orders.kept_backups import asked_reshares
@@ -264,9 +266,15 @@ def _leavers() -> Iterator[Item]:
             yield Item(title, "", ROTATE, disabled_at[name], seen_keys_url(name))
 
 
+def _unfinished_renewal() -> Iterator[Item]:
+    if running_renewal() is not None and (text := remaining_text(renewal := progress())) and renewal.switched_at:
+        title = "The renewal of this vertex's identity is not finished"
+        yield Item(title, "", text.removesuffix("."), renewal.switched_at, reverse("renewal"))
+
+
 def _late() -> Section:
     """Return the alarms about no single reshare, and calls that have waited for longer than `_PATIENCE`."""
-    section = Section([*_ledger_alarms(), *_leavers()])
+    section = Section([*_ledger_alarms(), *_leavers(), *_unfinished_renewal()])
     waiting = ProtocolSession.objects.filter(
         finished_at=None, state__in=("joining", "waiting"), reshare=None, created_at__lt=timezone.now() - _PATIENCE
     )

@@ -58,4 +58,5 @@ def register_summarisers() -> None:
     register("start", access.start_summary)
     register("peer", cards.card_summary)
     register("peers", cards.cards_summary)
+    register("renewal", cards.renewal_summary)
     register("resume_peer", access.resume_peer_summary)

@@ -1,9 +1,9 @@
-"""Summaries of the decisions to accept cards."""
+"""Summaries of the decisions to accept cards, and to switch to a new card of this vertex."""
 
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
-from audit.risks import Risk, danger
+from audit.risks import Risk, caution, danger
 from console.toolkit.wording.labels import Fact, bold, joined, quoted, whole
 from console.toolkit.wording.summaries import Case, Summary
 
@@ -38,7 +38,8 @@ def card_summary(case: Case) -> Summary:
             f"The holder of the new card takes the place of {name}, including in every policy that lets it request "
             "signatures."
         )
-        warnings.append(danger(text, f"Approve only if {name} confirms by phone that it has a new vertex."))
+        advice = f"Approve only if {name} confirms by phone that it has a new vertex, or has renewed its identity."
+        warnings.append(danger(text, advice))
     wish = format_html("replace the card of the peer {}" if replaces else "accept {} as a new peer", bold(name))
     return Summary(wish, _FINAL, warnings, facts, ids=[("card", whole(peer["card"]))], replaces=["peer"])
 
@@ -55,3 +56,21 @@ def cards_summary(case: Case) -> Summary:
     ]
     ids = [(f"card of {peer['name']}", whole(peer["card"])) for peer in peers]
     return Summary(wish, _FINAL, facts=facts, ids=ids, replaces=["peers"])
+
+
+def renewal_summary(case: Case) -> Summary:
+    """Return the summary of the decision to switch to this vertex's new card."""
+    statement = case.statement
+    stolen = "Yes. The ledger will list them as stolen." if statement["was_stolen"] else "No. This is a precaution."
+    facts: list[Fact] = [
+        ("new fingerprint", large_digits(statement["digits"])),
+        ("old fingerprint", statement["old_digits"]),
+        ("prepared on", statement["prepared_at"]),
+        ("shares may have been copied", stolen),
+    ]
+    text = format_html("This vertex can't sign with {} until they accept the new card.", joined(statement["peers"]))
+    warnings = [caution(text, "Tell their operators first.")] if statement["peers"] else []
+    final = "The old card is destroyed, which can't be undone. Open requests and standing approvals with peers end."
+    shown = ["digits", "old_digits", "prepared_at", "was_stolen", "peers", "card"]
+    ids = [("card", whole(statement["card"]))]
+    return Summary("switch this vertex to its new card", final, warnings, facts, ids=ids, replaces=shown)

@@ -150,6 +150,9 @@ def _applying(statement: Statement) -> Policies:
 def _facts(case: Case) -> Iterator[Fact]:
     statement = case.statement
     yield "keys", key_list(list(_keys(case)))
+    if statement["plan"].get("was_stolen"):
+        text = "{} reports that its present shares may have been copied. The ledger will list them as stolen."
+        yield "break-in", format_html(text, listed([statement["plan"]["renews"]]))
     for entry, (label, _) in UNUSUAL.items():
         if entry in statement and entry != OTHER_SIZE and (entry != NO_RULES or statement["policies"]):
             yield label, statement[entry]

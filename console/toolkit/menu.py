@@ -20,7 +20,7 @@ ENTRIES: dict[str, dict[str, str]] = {
         "peers.Plan": "Other requests",
         "keys.ProtocolSession": "Protocol runs",
     },
-    "Peers": {"peers.Peer": "Peers"},
+    "Peers": {"peers.Peer": "Peers", "renewal": "Renew identity"},
     "Policies": {"keys.Policy": "Policies", "keys.Rule": "Rules", "keys.NamedAddress": "Address book"},
     "Access": {
         "keys.ApiUser": "API users",

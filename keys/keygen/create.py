@@ -1,4 +1,4 @@
-"""The calls that create and rename keys. Each new key gets a party identity of its own.
+"""The calls that create, rename and discard keys. Each new key gets a party identity of its own.
 
 A worker creates the key, because the web process never opens the keystore.
 """
@@ -9,11 +9,13 @@ from uuid import UUID
 
 from django.conf import settings
 from django.db import transaction
+from django.db.models import QuerySet
+from django.db.models.functions import Now
 
 from audit import services as audit
 from keys.calls import operations
 from keys.keygen import queries
-from keys.models import KeyShare
+from keys.models import KeyShare, ProtocolSession
 from keys.selectors import keygen_id
 from keys.shares.identities import identity_create
 from keystore import keystore
@@ -68,6 +70,17 @@ def _with_identity(share: KeyShare) -> Iterator[None]:
 def _record_creation(share: KeyShare, actor: str) -> None:
     data = {"scheme": share.scheme, "name": share.name, "keygen_id": keygen_id(share)}
     audit.record(action="key.created", actor=actor, subject=str(share.id), data=data)
+
+
+@transaction.atomic(savepoint=False)
+def discard_unused(keys: QuerySet[KeyShare]) -> None:
+    """Discard those of these keys that have neither a share nor a session. One that begins now waits for the locks."""
+    unused = keys.filter(state=KeyShare.State.CREATED)
+    ids = set(unused.select_for_update(of=("self",)).values_list("id", flat=True))
+    ids -= set(ProtocolSession.objects.filter(share__in=ids, finished_at=None).values_list("share_id", flat=True))
+    KeyShare.objects.filter(id__in=ids).update(state=KeyShare.State.DISCARDED, erased_at=Now())
+    for share_id in sorted(ids):
+        audit.record(action="key.expired", actor="system", subject=str(share_id), data={})
 
 
 @transaction.atomic

@@ -6,7 +6,7 @@ from keys.models.catch_up import FinishedCatchUp
 from keys.models.erasures import Erasure, ErasureClaim
 from keys.models.heads import PeerHead
 from keys.models.messages import Message, Recipient
-from keys.models.node import Inbox, LostPeriod, Node, PartyName, SecretDigest, Stop
+from keys.models.node import Inbox, LostPeriod, Node, PartyName, Renewal, SecretDigest, Stop
 from keys.models.own_addresses import KeyAddress
 from keys.models.people import ApiKey, ApiUser, ConsoleSession, Operator, Passkey
 from keys.models.policies import CountedRequest, Policy, Rule, RuleCount, RuleRequest
@@ -43,6 +43,7 @@ __all__ = [
     "ProtocolSession",
     "Receipt",
     "Recipient",
+    "Renewal",
     "Rule",
     "RuleCount",
     "RuleRequest",

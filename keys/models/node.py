@@ -30,6 +30,30 @@ class Node(models.Model):
         constraints = [models.CheckConstraint(name="one_node", condition=Q(id=1))]
 
 
+class Renewal(models.Model):
+    """A replacement of the vertex's identity key, and then of its party in every key.
+
+    A worker fills in the new key. Its sealed half moves to `Node` at the switch. A later renewal takes over whatever
+    an earlier one has left to do.
+    """
+
+    id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
+    public_pem = models.TextField(null=True)
+    card = models.TextField(null=True)
+    sealed_secret = models.BinaryField(null=True)
+    data_key = models.CharField(max_length=64, null=True)
+    was_stolen = models.BooleanField(default=False)  # operators have stated that somebody may have copied the shares
+    asked_by = models.CharField(max_length=200)  # the last operator who has acted. Moves are requested in that name
+    prepared_at = models.DateTimeField()
+    approved_at = models.DateTimeField(null=True)
+    switched_at = models.DateTimeField(null=True)
+    continued_at = models.DateTimeField(null=True)  # moves that ended before this time are requested again
+    ended_at = models.DateTimeField(null=True)
+
+    class Meta:
+        default_permissions = ()
+
+
 class Inbox(models.Model):
     """The address at which relays tell this vertex about events in its rooms.
 
@@ -40,6 +64,8 @@ class Inbox(models.Model):
     address = models.CharField(max_length=64, default=new_address)
     # The source of another address at each relay, once the vertex has had several. No relay sees it.
     secret = models.CharField(max_length=64, null=True)
+    former_secret = models.CharField(max_length=64, null=True)  # open sessions may still use its addresses
+    is_exposed = models.BooleanField(default=False, db_default=False)  # if so, `listen` replaces the secret
 
     class Meta:
         default_permissions = ()

@@ -62,7 +62,7 @@ HARMLESS = _by_kind(
             api_key.created operator_token.created operator.logged_in operator.emergency_login user.created
             key.created policy.created rule.added standing_approval.created custodian.enrolled kit.stored""",
         "The request is gone. If it is repeated, it is checked again.": """
-            approval.asked decision.asked decision.proposed deletion.proposed plan.asked
+            approval.asked decision.asked decision.proposed deletion.proposed plan.asked renewal.prepared
             keygen.requested sign.requested export.requested reshare.requested kit.requested""",
         "The refusal has changed no rule, so the same request is refused again.": """
             authority.refused decision.passkey_refused decision.password_refused deletion.password_refused
@@ -72,12 +72,12 @@ HARMLESS = _by_kind(
         "It follows the release of the signature share, which is another event.": "sign.done",
         "The keystore holds this change, and a restored database doesn't undo it.": """
             identity.destroyed keystore.rotated keystore.tpm_disabled keystore.tpm_enabled node.created
-            share.quarantined""",
+            node.renewed share.quarantined""",
         "The key is destroyed, and the keystore's journal still names it.": "share.key_returned",
         "The share waits again, and doesn't sign before it has the other parties' receipts.": "share.active",
         "The vertex finds the cause again in its keystore, its settings or the time.": """
             audit.cut database.restored key.expired secret.changed settings.changed siem.removed share.key_missing
-            share.found share.not_restored share.row_restored share.suspended share.suspension_lifted""",
+            renewal.ended share.found share.not_restored share.row_restored share.suspended share.suspension_lifted""",
         "The holder is challenged again before a vote or an erasure.": "holder.share_missing holder.share_found",
         "The erasure is pending again, so the step is repeated.": "erasure.memory_cleared erasure.root_key_rotated",
         "The earlier worker is noticed again if it is still running.": "erasure.memory_uncleared",

@@ -9,6 +9,7 @@ Binding addresses to API keys instead would allow squatting and complicate key r
 from functools import lru_cache
 
 from django.conf import settings
+from django.db.models import F
 
 from keys.models import Inbox, ProtocolSession
 from keys.models.node import new_address
@@ -25,19 +26,31 @@ def address_at(url: str, secret: str) -> str:
 def inboxes_at(url: str) -> list[str]:
     """Return this vertex's inboxes at a relay. New rooms and all letterboxes use the first.
 
-    The last is the same at every relay. Sessions may have joined their rooms with it before `separate_inboxes`.
+    Sessions may have joined their rooms with the others before `separate_inboxes`. The last is the same at every relay.
     """
     if _stored().secret is None and len(relays.urls()) > 1:
-        _stored.cache_clear()  # `listen` may have stored the secret meanwhile
+        forget_inboxes()  # `listen` may have stored the secret meanwhile
     inbox = _stored()
-    return [address_at(url, inbox.secret), inbox.address] if inbox.secret else [inbox.address]
+    return [*(address_at(url, secret) for secret in (inbox.secret, inbox.former_secret) if secret), inbox.address]
+
+
+def forget_inboxes() -> None:
+    """Make this process read the inboxes again. Until it does, it uses earlier ones, which `listen` still reads."""
+    _stored.cache_clear()
+
+
+def are_inboxes_exposed() -> bool:
+    """Return whether a copy of the database may have the present inboxes, so that `listen` must replace them."""
+    return Inbox.objects.filter(is_exposed=True).exists()
 
 
 def separate_inboxes() -> None:
     """Give a vertex with several relays another inbox at each. That lasts, because a removed relay knows the old one.
 
-    Only `listen` calls this, so that no process uses the new inboxes before `listen` reads them.
+    Also replace exposed inboxes. Only `listen` calls this, so that no process uses new inboxes before it reads them.
     """
+    Inbox.objects.filter(is_exposed=True).update(former_secret=F("secret"), secret=new_address(), is_exposed=False)
+    forget_inboxes()
     if _stored().secret is None and len(relays.urls()) > 1:
         Inbox.objects.filter(secret=None).update(secret=new_address())
 

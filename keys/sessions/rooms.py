@@ -21,7 +21,7 @@ from keys.sessions.faults import (
     OLD_MULTIPLICATION_EXPLAINED,
     PartyFault,
 )
-from keys.sessions.inboxes import inboxes_at
+from keys.sessions.inboxes import forget_inboxes, inboxes_at
 from keys.sessions.move_batches import step_aside
 from keys.sessions.relay_health import Service, watching
 from keys.sessions.relays import relay
@@ -136,6 +136,8 @@ def join(
 
     ``now`` is the database's time. By default it is the time at which the session was created, which saves a query.
     """
+    if session.kind == "reshare":  # a renewal may have replaced them, and signatures can't afford the query
+        forget_inboxes()
     # A stored session may have no `sizes`.
     min_size, max_size = session.params.get("sizes", (1, settings.VERTEX_MAX_PARTIES * 2))
     try:

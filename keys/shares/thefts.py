@@ -2,7 +2,7 @@
 
 A theft is an entry of its own, and nothing ends it, because the holder's erasure doesn't reach the thief's copy. It
 counts towards an old quorum. It never changes a holder's status in a reshare, because the holder may still have its
-share. Like a loss, it is not sent to peers: each company records it itself.
+share. Like a loss, it is not sent to peers: each company records it itself, or by approving a renewal's move.
 """
 
 from django.conf import settings

@@ -3,13 +3,16 @@
 from collections.abc import Collection
 
 from celery import shared_task
+from django.db import transaction
 
+from keys import vertex_identity
 from keys.sessions import relay_health, relays
-from keys.sessions.inboxes import address_at, inboxes_at
+from keys.sessions.inboxes import address_at, forget_inboxes, inboxes_at
 from keys.sessions.relay_health import Service
 from peers.letters import queries
 from peers.letters.sending import channel_to
-from peers.models import Peer
+from peers.models import OwnCard, Peer
+from peers.own_keys import follow_renewal
 from relay.client import MAX_LETTERBOXES, RelayRefused, RelayUnavailable
 from vertex.celery import enqueue
 
@@ -22,13 +25,21 @@ def request_letterboxes() -> None:
 @shared_task(name="peers.letterboxes")
 def letterboxes_task() -> None:
     """Do what `request_letterboxes` asks for. If a relay fails, `listen` registers the letterboxes later."""
+    store_letterboxes()
+    forget_inboxes()
+    for url in relay_health.working(Service.LETTERBOXES):
+        register(url, open_letterboxes(url))
+
+
+@transaction.atomic
+def store_letterboxes() -> None:
+    """Compute each peer's letterbox from its card and this vertex's. The lock keeps both from changing meanwhile."""
+    OwnCard.objects.select_for_update().first()
+    follow_renewal(vertex_identity.public_pem())
     for peer in Peer.objects.defer("card"):
         way = channel_to(peer)
         if (peer.letterbox, peer.letterbox_secret) != (way.inbound, way.inbound_secret):
-            same_card = Peer.objects.filter(id=peer.id, letter_key=peer.letter_key)
-            same_card.update(letterbox=way.inbound, letterbox_secret=way.inbound_secret)
-    for url in relay_health.working(Service.LETTERBOXES):
-        register(url, open_letterboxes(url))
+            Peer.objects.filter(id=peer.id).update(letterbox=way.inbound, letterbox_secret=way.inbound_secret)
 
 
 def open_letterboxes(relay: str) -> dict[str, str]:

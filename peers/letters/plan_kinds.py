@@ -113,7 +113,7 @@ class Position(Letter, frozen=True, tag="position"):
 
 
 class AttemptRoom(Struct, frozen=True):
-    """The room for one key, and the party proof of each vertex that gets its first share."""
+    """The room for one key, and the party proof of each seat that has no old share."""
 
     index: Index
     room: UUID

@@ -8,6 +8,7 @@ from contextlib import suppress
 from django.conf import settings
 from django.db import connection
 
+from keys import vertex_identity
 from keys.sessions import relay_health, relays
 from keys.sessions.inboxes import address_at
 from keys.sessions.relay_health import Service
@@ -15,7 +16,7 @@ from peers.letters import queries
 from peers.letters.envelope import Channel, channel
 from peers.letters.kinds import Content
 from peers.models import Peer
-from peers.own_keys import own_keys
+from peers.own_keys import follow_renewal, own_keys
 from relay.client import Letter, RelayRefused, RelayUnavailable
 
 PEER_SUSPENDED = "peer_suspended"  # the cause of a letter that this vertex itself has held back
@@ -27,6 +28,12 @@ _skipped_until: dict[str, float] = {}  # by address
 
 def channel_to(peer: Peer) -> Channel:
     """Return the keys and letterboxes between this vertex and a peer."""
+    if peer.letterbox not in (None, _channel_to(peer).inbound):  # so a renewal costs other letters no query
+        follow_renewal(vertex_identity.public_pem())
+    return _channel_to(peer)
+
+
+def _channel_to(peer: Peer) -> Channel:
     return channel(own_keys(), peer.identity_key, bytes(peer.letter_key))
 
 

@@ -33,6 +33,7 @@ class Plan(models.Model):
     # The vertex that collects the answers and starts the attempts. A vertex that takes over raises `turn`.
     driver = models.CharField(max_length=64)
     turn = models.PositiveIntegerField(default=0)
+    former_own = models.CharField(max_length=64, null=True)  # this vertex in the plan, if it has a new card since
     relay = models.CharField(max_length=300, null=True)  # the driver's relay, or null before its first step
     relays = models.JSONField(default=dict, db_default={})  # the driver's `peers.plans.state.RelayRecord`, by URL
     # The reason in `text`. Operators read only this copy, which is empty in a plan that was stored without it.
@@ -91,10 +92,14 @@ class PlannedKey(models.Model):
     share = models.ForeignKey(
         KeyShare, null=True, on_delete=models.SET_NULL, db_constraint=False, related_name="planned"
     )
+    # The new party with which this vertex also joins, if it renews.
+    successor = models.ForeignKey(
+        KeyShare, null=True, on_delete=models.SET_NULL, db_constraint=False, related_name="succeeding"
+    )
     # The policy of a key that is still to be created, and the hash of its content at the approval.
     policy = models.ForeignKey(Policy, null=True, on_delete=models.SET_NULL, related_name="+")
     policy_hash = models.CharField(max_length=64, default="", blank=True)
-    seats = models.JSONField(default=dict)  # the verified `PartyProof` of each vertex
+    seats = models.JSONField(default=dict)  # the verified `PartyProof` of each seat (`PlanContent.new_seats`)
     room = models.CharField(max_length=64, default="", blank=True)
     attempts = models.PositiveSmallIntegerField(default=0)
     error = models.TextField(default="", blank=True)  # why the attempt in `room` has failed

@@ -59,6 +59,9 @@ class PlanContent(Struct, frozen=True, omit_defaults=True):
     Any `kit_threshold` of the `custodians` can open a plan's kits. `few_owners` states that these can belong to fewer
     companies than must sign.
 
+    With `renews`, the quorum stays as it is, but the initiator replaces its party in each key. `was_stolen` is its
+    statement that somebody may have copied that party's share.
+
     `reason` and the names of absent vertices are the initiator's words for operators. They decide nothing.
     """
 
@@ -80,6 +83,8 @@ class PlanContent(Struct, frozen=True, omit_defaults=True):
     few_owners: bool = False
     reason: str = ""
     absent_names: dict[str, str] = {}
+    renews: bool = False
+    was_stolen: bool = False
 
     @property
     def fewest_owners(self) -> int:
@@ -116,9 +121,28 @@ class PlanContent(Struct, frozen=True, omit_defaults=True):
         """True if exactly one vertex leaves, and exactly one joins."""
         return len(self.joining) == len(self.leaving) + self.unnamed == 1
 
+    @property
+    def second_seat(self) -> str | None:
+        """The seat of a renewing initiator's new party. Every other seat has the fingerprint of its vertex."""
+        return TH("second seat", self.initiator.encode()).hex() if self.renews else None
+
+    @property
+    def new_seats(self) -> list[str]:
+        """The seats of the new quorum's parties."""
+        return [(self.second_seat or vertex) if vertex == self.initiator else vertex for vertex in self.new]
+
+    @property
+    def joining_seats(self) -> list[str]:
+        """The seats of the parties that have no old share."""
+        return [seat for seat in self.new_seats if seat not in self.old]
+
+    def vertex_in(self, seat: str) -> str:
+        """Return the vertex that takes a seat."""
+        return self.initiator if seat == self.second_seat else seat
+
     def may_drive(self, vertex: str) -> bool:
         """Return whether this vertex may ask the others."""
-        return vertex == self.initiator or (self.kind == "move" and vertex in self.old)
+        return vertex == self.initiator or (self.kind == "move" and not self.renews and vertex in self.old)
 
     def may_dismiss(self, vertex: str) -> bool:
         """Return whether this vertex may declare leaving ones absent. Otherwise one leaver could silence the others."""
@@ -159,6 +183,8 @@ def is_sound(plan: PlanContent) -> bool:
         return False
     if not 2 <= plan.new_threshold <= len(new) <= settings.VERTEX_MAX_PARTIES or not {*(plan.callers or ())} <= {*new}:
         return False
+    if (plan.renews and plan.kind != "move") or (plan.was_stolen and not plan.renews):
+        return False
     if plan.kind == "key":
         return not old and plan.initiator in new and keys == [KeyInPlan(keys[0].scheme, keys[0].name)]
     if plan.initiator not in old or len({key.gid for key in keys}) < len(keys):
@@ -166,7 +192,9 @@ def is_sound(plan: PlanContent) -> bool:
     if len(keys) > most_keys(len(plan.members)) or not all(_is_old_key(key, plan) for key in keys):
         return False
     same = (set(old), plan.old_threshold, plan.unnamed) == (set(new), plan.new_threshold, 0)
-    return plan.kind == "move" or (same and (_is_sound_kit(plan) if plan.kind == "kit" else len(keys) == 1))
+    if plan.kind == "move":
+        return not plan.renews or (same and plan.callers is None)
+    return same and (_is_sound_kit(plan) if plan.kind == "kit" else len(keys) == 1)
 
 
 def _is_sound_kit(plan: PlanContent) -> bool:

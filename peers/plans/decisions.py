@@ -13,8 +13,10 @@ from audit.models import Decision
 from audit.services import DecisionKind, OperatorAnswer, Question
 from audit.services.decisions import DECISION_KINDS
 from audit.services.people import PROPOSE, check_permission
-from keys.models import ApiUser
+from keys.models import ApiUser, KeyShare
 from keys.policies.callers import lock_callers
+from keys.shares.copies import generation_of
+from keys.shares.thefts import record_theft
 from peers.models import Plan
 from peers.plans import facts, grants
 from peers.plans.offer import Offer
@@ -45,6 +47,7 @@ def check_open(state: PlanState, *, begun: bool = False) -> None:
 def _about(state: PlanState) -> dict[str, Any]:
     role = facts.role_of(state.content, state.own)
     about = facts.quorums_of(state) | {"asked_by": state.plan.asked_by, "role": role, "digest": state.digest.hex()}
+    about |= {"was_stolen": True} if state.content.was_stolen else {}
     proposed = state.content.callers
     return about if proposed is None else about | {"proposed_callers": state.members.names(proposed)}
 
@@ -141,6 +144,8 @@ class PlannedMove(MoveKeys):
 
     def carry_out(self, decision: Decision) -> None:
         super().carry_out(decision)
+        if decision.statement.get("plan", {}).get("was_stolen"):
+            _record_thefts(read(Plan.objects.get(id=UUID(decision.subject))), decision.decided_by or "")
         if Plan.objects.filter(id=UUID(decision.subject)).update(due_at=decision.decided_at):
             wake(UUID(decision.subject))
 
@@ -160,6 +165,16 @@ class PlannedMove(MoveKeys):
     def reject(self, subject: str, answer: OperatorAnswer) -> None:
         super().reject(subject, answer)
         wake(UUID(subject))
+
+
+def _record_thefts(state: PlanState, actor: str) -> None:
+    """Record that the old shares of a renewing peer were stolen. That vertex has recorded it at its switch."""
+    initiator = state.content.initiator
+    keys = [key for key in state.keys if key.refusal is None and not state.renews]
+    shares = KeyShare.objects.defer("sealed_share").in_bulk([key.share_id for key in keys])
+    for key in keys:
+        party = bytes.fromhex(state.proofs[key.index][initiator].party)
+        record_theft(generation_of(shares[key.share_id]), party, holder=state.members.name(initiator), actor=actor)
 
 
 def kind_of(plan: Plan) -> str:

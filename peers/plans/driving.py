@@ -159,12 +159,12 @@ def _may_start(state: PlanState, key: KeyState) -> bool:
             return False
         if any(report.at <= failed or key.index in report.busy for report in heard):
             return False
-    return all(vertex in state.proofs[key.index] for vertex in state.content.new)
+    return all(seat in state.proofs[key.index] for seat in state.content.new_seats)
 
 
 def _attempt(state: PlanState, key: KeyState, room: str) -> AttemptRoom:
     proofs = state.proofs[key.index]
-    return AttemptRoom(key.index, UUID(room), {vertex: proofs[vertex] for vertex in state.content.joining})
+    return AttemptRoom(key.index, UUID(room), {seat: proofs[seat] for seat in state.content.joining_seats})
 
 
 def is_closing(state: PlanState) -> bool:

@@ -7,11 +7,12 @@ from uuid import UUID
 import msgspec
 import structlog
 from django.conf import settings
-from django.db.models.functions import Now
+from django.db.models import Q
 
 from audit import services as audit
 from keys.calls import operations
-from keys.models import KeyShare, Operation, ProtocolSession
+from keys.keygen.create import discard_unused
+from keys.models import KeyShare, Operation
 from keys.selectors import public_key_hex
 from peers.kits.files import stored_kits, unfinished_kits
 from peers.letters.plan_kinds import Cause, End
@@ -51,8 +52,8 @@ def end(state: PlanState) -> None:
     _mark_uncertain(state)
     if plan.kind != "refresh":
         own_part.withdraw_decision(state)
-    if state.joins:
-        _discard_unused(state)
+    if state.joins or state.renews:
+        discard_unused(KeyShare.objects.filter(Q(succeeding__plan=plan) if state.renews else Q(planned__plan=plan)))
     refusal, done = progress.refusal_of(state), len(state.in_stage("done"))
     data = {"done": done, "left_out": len(state.keys) - done, "reason": refusal.text if refusal else ""}
     data |= {"kits": True} if plan.kind == "kit" else {}
@@ -84,16 +85,6 @@ def _may_have_moved(state: PlanState, key: KeyState) -> bool:
         return True
     is_final = key.refusal is not None and key.refusal.is_final
     return not is_final and works_without(state.content, [state.own])
-
-
-def _discard_unused(state: PlanState) -> None:
-    """Discard the parties that this vertex has made in vain. A session that begins now waits for their locks."""
-    made = KeyShare.objects.filter(planned__plan=state.plan, state=KeyShare.State.CREATED)
-    ids = set(made.select_for_update(of=("self",)).values_list("id", flat=True))
-    ids -= set(ProtocolSession.objects.filter(share__in=ids, finished_at=None).values_list("share_id", flat=True))
-    KeyShare.objects.filter(id__in=ids).update(state=KeyShare.State.DISCARDED, erased_at=Now())
-    for share_id in sorted(ids):
-        audit.record(action="key.expired", actor="system", subject=str(share_id), data={})
 
 
 def _answer(operation_id: UUID, state: PlanState) -> None:

@@ -67,7 +67,13 @@ def quorums_of(state: PlanState) -> dict[str, Any]:
         "old_threshold": plan.old_threshold,
         "new_threshold": plan.new_threshold,
         "until": f"{state.plan.deadline.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}",
+        **_renewing(state),
     }
+
+
+def _renewing(state: PlanState) -> dict[str, str]:
+    """Return the entry for the vertex that replaces its parties. Other plans have no such entry."""
+    return {"renews": state.members.name(state.content.initiator)} if state.content.renews else {}
 
 
 def reason_of(state: PlanState) -> dict[str, dict[str, str]]:
@@ -128,7 +134,10 @@ def store_key_facts(state: PlanState, *, with_forecast: bool = False) -> None:
 
 
 def _public_facts(state: PlanState, key: KeyState, holders: Mapping[str, str | None]) -> dict[str, Any]:
-    """Return a key's name and quorums. `joining` has the vertices whose parties are made after the decision."""
+    """Return a key's name and quorums. `joining` has the vertices whose parties are made after the decision.
+
+    A vertex that `renews` stays, so its old party stands for it in the new quorum.
+    """
     plan, members, about = state.content, state.members, state.content.keys[key.index]
     proven = {keygen_id(proof.party): vertex for vertex, proof in state.proofs[key.index].items() if vertex in plan.old}
     old = {
@@ -136,11 +145,12 @@ def _public_facts(state: PlanState, key: KeyState, holders: Mapping[str, str | N
         for party in map(keygen_id, about.parties)
     }
     staying = {party: old[party] for party, vertex in proven.items() if vertex in plan.new}
+    new = {"threshold": plan.new_threshold, "parties": staying, "joining": members.names(plan.joining)}
     return {
         "name": title_of(about),
         "public_key": about.public_key,
         "old": {"threshold": plan.old_threshold, "parties": old},
-        "new": {"threshold": plan.new_threshold, "parties": staying, "joining": members.names(plan.joining)},
+        "new": new | _renewing(state),
     }
 
 

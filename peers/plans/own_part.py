@@ -60,6 +60,8 @@ def advance(state: PlanState) -> None:
             state.leave_out(key, stop)
     elif state.joins and is_approved(state):
         party_proofs.make_parties(state)
+    elif state.renews and is_approved(state):
+        party_proofs.make_successors(state)
 
 
 def is_approved(state: PlanState) -> bool:
@@ -182,6 +184,8 @@ def _check_may_go_on(state: PlanState) -> None:
         state.halt(state.own_refusal("rejected"))
     elif not state.in_stage("idle", "starting", "joining"):
         return
+    elif plan.former_own is not None:
+        state.halt(state.own_refusal("renewed"))
     elif plan.deadline < state.now:
         state.halt(state.own_refusal("late"))
     elif barred := [vertex for vertex in needed if not state.members.is_active(vertex)]:

@@ -29,6 +29,7 @@ from peers.plans.causes import LetterRefused
 from peers.plans.content import KeyInPlan
 from peers.plans.state import KeyState, PlanState
 from peers.plans.terms import policy_hash
+from reshare.engine.successors import successor_of
 from reshare.models import MovedKey
 from reshare.orders.moves import own_facts
 
@@ -36,21 +37,20 @@ RULES_IN_LETTER = 400_000  # bytes for the rules of all old vertices
 
 
 def take_proofs(state: PlanState, key: KeyState, proofs: Mapping[str, PartyProof]) -> None:
-    """Verify and store the party proofs of these vertices in a key. Raise LetterRefused if one is not valid.
+    """Verify and store the party proofs of these seats in a key. Raise LetterRefused if one is not valid.
 
     Nobody can change this vertex's own party proof, or one of the old quorum.
     """
     plan, known = state.content, state.proofs[key.index]
-    new = {
-        vertex: proof for vertex, proof in proofs.items() if vertex not in known or known[vertex].party != proof.party
-    }
-    for vertex, proof in new.items():
-        if vertex == state.own or vertex not in plan.members or (vertex in plan.old and vertex in known):
+    new = {seat: proof for seat, proof in proofs.items() if seat not in known or known[seat].party != proof.party}
+    for seat, proof in new.items():
+        vertex = plan.vertex_in(seat)
+        if vertex == state.own or vertex not in plan.members or (seat in plan.old and seat in known):
             raise LetterRefused("invalid")
         if (pem := state.members.pem(vertex)) is None:
             raise LetterRefused("stranger", vertex)
         is_old = proof.party in plan.keys[key.index].parties
-        if is_old != (vertex in plan.old) or not signatures.is_proof_of(pem, state.digest, key.index, proof):
+        if is_old != (seat in plan.old) or not signatures.is_proof_of(pem, state.digest, key.index, proof):
             raise LetterRefused("invalid")
     if len({proof.party for proof in (known | new).values()}) < len(known | new):
         raise LetterRefused("invalid")
@@ -78,7 +78,8 @@ def _is_too_large(state: PlanState, rules: Rules) -> bool:
 
 def remember_holders(state: PlanState, key: KeyState) -> None:
     """Record which peers hold the parties of a key, so that signatures and pages need not ask for that."""
-    for vertex, proof in sorted(state.proofs[key.index].items(), key=lambda pair: state.members.name(pair[0])):
+    held = [(state.content.vertex_in(seat), proof) for seat, proof in state.proofs[key.index].items()]
+    for vertex, proof in sorted(held, key=lambda pair: state.members.name(pair[0])):
         if (peer := state.members.peers.get(vertex)) is not None:
             parties.store_party_later(bytes.fromhex(proof.party), peer_id=peer.id, identity_key=peer.identity_key)
 
@@ -151,6 +152,21 @@ def make_parties(state: PlanState) -> None:
             state.update(key, share_id=share.id, room="")
             key.seen = key.seen._replace(share=share.state)
             state.proof(key, {state.own: signatures.sign_proof(state.digest, key.index, share.identity)})
+
+
+def make_successors(state: PlanState) -> None:
+    """Create the new party of each key that this vertex renews next. `reshare.engine.successors` completes its row."""
+    lacking = [key for key in _upcoming(state) if key.seen.successor != KeyShare.State.CREATED]
+    if not lacking:
+        return
+    old = KeyShare.objects.defer("sealed_share").in_bulk([key.share_id for key in lacking])
+    for key in lacking:
+        share = successor_of(old[key.share_id])
+        key_store(share, actor=state.plan.asked_by)
+        state.update(key, successor_id=share.id)
+        key.seen = key.seen._replace(successor=share.state)
+        [seat] = state.content.joining_seats
+        state.proof(key, {seat: signatures.sign_proof(state.digest, key.index, share.identity)})
 
 
 def _upcoming(state: PlanState) -> list[KeyState]:

@@ -12,7 +12,7 @@ _SLOTS_LOCK = 0x736C_6F74  # "slot" in ASCII
 
 
 class Seen(NamedTuple):
-    """The rows to which a planned key refers. All but `left_out` and `share` are about its last attempt."""
+    """The rows to which a planned key refers. All but `left_out` and the shares are about its last attempt."""
 
     left_out: str | None  # the reason why the move no longer covers the key
     share: str | None  # the share's state
@@ -29,6 +29,7 @@ class Seen(NamedTuple):
     opened_at: datetime | None  # when the session was stored
     round: int | None
     never_met: bool  # whether the session has ended without a full room, and not by a party's refusal
+    successor: str | None  # the state of the new party's share, if this vertex renews
 
 
 def keys_with_attempts(plan_id: UUID) -> list[tuple[PlannedKey, Seen]]:
@@ -38,7 +39,8 @@ def keys_with_attempts(plan_id: UUID) -> list[tuple[PlannedKey, Seen]]:
                session.error ->> 'err_msg', attempt.state, attempt.run, encode(attempt.rid, 'hex'),
                attempt.new_share_id, session.relay, coalesce(session.relays ->> 0, session.relay), session.created_at,
                session.round,
-               (session.filled IS NULL AND (session.is_late OR session.error ->> 'err_type' = 'not_ready')) IS TRUE
+               (session.filled IS NULL AND (session.is_late OR session.error ->> 'err_type' = 'not_ready')) IS TRUE,
+               (SELECT state FROM keys_keyshare WHERE id = key.successor_id)
           FROM peers_plannedkey AS key
           LEFT JOIN reshare_movedkey AS moved ON moved.id = key.moved_id
           LEFT JOIN keys_keyshare AS share ON share.id = key.share_id

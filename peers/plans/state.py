@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import cached_property
 from typing import Any, Literal, cast
@@ -147,6 +147,10 @@ class PlanState:
     queue_pause: float | None = None
     asks_everywhere: bool = False
 
+    def __post_init__(self) -> None:
+        if self.plan.former_own is not None:
+            self.members = replace(self.members, own=self.plan.former_own)
+
     @cached_property
     def content(self) -> PlanContent:
         return parse(self.plan.text)
@@ -172,7 +176,7 @@ class PlanState:
 
     @cached_property
     def proofs(self) -> dict[int, dict[str, PartyProof]]:
-        """The party proofs of each key, by vertex. They are long, so most steps don't read them."""
+        """The party proofs of each key, by seat. They are long, so most steps don't read them."""
         return msgspec.convert(dict(self.plan.keys.values_list("index", "seats")), dict[int, dict[str, PartyProof]])
 
     @cached_property
@@ -197,6 +201,11 @@ class PlanState:
     def joins(self) -> bool:
         """True if this vertex gets its first share of the keys."""
         return self.own not in self.content.old
+
+    @property
+    def renews(self) -> bool:
+        """True if this vertex takes two seats: its old party departs, and a new one joins."""
+        return self.content.renews and self.content.initiator == self.own
 
     @property
     def present(self) -> list[str]:

@@ -20,6 +20,7 @@ from peers.letters.fields import Letter
 from peers.letters.kinds import Content
 from peers.letters.plan_kinds import Ask, Position, Start
 from peers.letters.sending import send
+from peers.own_keys import follow_renewal
 from peers.plans import driving, ending, facts, grants, own_part, pacing, relay_choice, succession, waking
 from peers.plans.state import IN_FLIGHT, KeyState, PlanState, changing
 from relay.client import RelayRefused, RelayUnavailable
@@ -34,6 +35,7 @@ def step(plan_id: UUID, news: Callable[[PlanState], None] = lambda state: None) 
             if state is None:
                 return False
             until_return.enter_context(bound_request_id(state.plan.request_id))
+            follow_renewal(state.members.own_pem)
             _change(state, news)
             pause = _schedule(state)
         _deliver(state)
@@ -151,6 +153,8 @@ def _awaits_start(state: PlanState) -> bool:
 
 def _deliver(state: PlanState) -> None:
     """Send a step's letters. Later steps repeat what gets lost."""
+    if state.plan.former_own is not None:  # peers end the plan when they accept the new card
+        return
     letters = [addressed for addressed in state.letters if state.members.is_active(addressed[0])]
     chosen, working, not_found = (
         relay_choice.chosen(state),

@@ -31,7 +31,7 @@ from keystore import KeystoreUnavailable, keystore
 from mpc.identity import Identity, encode_keygen_id
 from mpc.reshare import ReshareResult
 from reshare import webhook_events
-from reshare.engine import deletions, queries
+from reshare.engine import deletions, queries, successors
 from reshare.engine.snapshot import Snapshot
 from reshare.evidence import acceptor_record, certificates, erasure_record
 from reshare.evidence.certificates import CertificateKind
@@ -236,7 +236,10 @@ class StepRunner:
         entry = journal_entry(share)
         if entry is None or share.state != State.CREATED:
             return False
+        replaced = successors.replaced_share(row, lock=True)
         row.new_share, changed = share_row_from_journal(entry)
+        if replaced is not None and changed:
+            successors.store_inherited(row.new_share, replaced)
         queries.update_attempt_later(row, {"new_share_id": row.new_share_id})
         return changed
 
@@ -259,7 +262,9 @@ class StepRunner:
         if result is None or result.share is None:
             return  # nothing to store: the keystore has this share already
         share = row.new_share or _new_share(row)
-        if row.role == Reshare.Role.JOINING:
+        if (replaced := successors.replaced_share(row)) is not None:
+            successors.inherit(share, replaced)
+        elif row.role == Reshare.Role.JOINING:
             # A joining party does not know how many generations of shares came before. At least one did, so the new
             # share belongs to generation 2 or later.
             share.generation = max(share.generation, 2)

@@ -24,7 +24,7 @@ from keys.receipts.signers import first_signers, signer_of
 from keys.receipts.storage_proofs import is_keygen_receipt
 from mpc.identity import encode_keygen_id
 from reshare.engine import queries
-from reshare.engine.snapshot import Snapshot
+from reshare.engine.snapshot import Snapshot, take_snapshots
 from reshare.evidence.counting import converted
 from reshare.models import Reshare
 from reshare.orders import sharing_orders
@@ -76,6 +76,20 @@ def unsigned_among(signed: Collection[Receipt], expected: Mapping[bytes, str]) -
     signers = {(receipt.party, signer_of(receipt)) for receipt in signed if receipt.party in expected}
     strange = {each for each in signers if each[1] != expected[each[0]] and not _has_moved_to(*each, expected)}
     return [receipt for receipt in signed if (receipt.party, signer_of(receipt)) in strange] if strange else []
+
+
+def impostors_among(row: Reshare, promises: Collection[Receipt]) -> list[bytes]:
+    """Return the remaining parties of a replaced card whose present vertex has not signed one of these promises.
+
+    Whoever has copied such a party's keystore can prove its old share, so that proof is no reason to deal to it.
+    """
+    if row.began_at is None or not _replaced_cards(row.id, row.began_at):
+        return []
+    [snapshot] = take_snapshots([(bytes(row.identity.public), bytes(row.gid or b""))])
+    expected = expected_in(row, snapshot)
+    vouched = {promise.party for promise in promises if holds_now(promise.party, signer_of(promise))}
+    remaining = map(bytes.fromhex, sorted({*row.old_parties} & {*row.new_parties}))
+    return [party for party in remaining if expected.get(party) == UNKNOWN and party not in vouched]
 
 
 def _has_moved_to(party: bytes, signer: str | None, expected: Mapping[bytes, str]) -> bool:

@@ -13,6 +13,7 @@ field, since programs already send `exports_destroyed`.
 from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from audit import peer_names
 from audit.risks import Risk, danger, note
 from keys.models import KeyShare
 from keys.shares.kits import encodings_of
@@ -99,10 +100,18 @@ def kit_facts(kits: Mapping[str, str], *, restored: bool) -> dict[str, Any]:
 
 def risks(kits: Mapping[str, str], quorum: Facts) -> list[KitRisk]:
     """Return these kits under a new quorum, which has `threshold`, and keygen ids as `parties`."""
-    return [
-        KitRisk(header_in(certificate), set(map(decode_keygen_id, quorum["parties"])), quorum["threshold"])
-        for _, certificate in sorted(kits.items())
-    ]
+    certificates = [certificate for _, certificate in sorted(kits.items())]
+    return _under_quorum(certificates, set(map(decode_keygen_id, quorum["parties"])), quorum["threshold"])
+
+
+def _under_quorum(certificates: Iterable[str], parties: set[bytes], threshold: int) -> list[KitRisk]:
+    """Return these kits under a quorum. A vertex that has replaced its party has not left, nor have its custodians."""
+    headers = list(map(header_in, certificates))
+    former = {party for header in headers for party in header.parties} - parties
+    holders = peer_names.holders_of([party.hex() for party in parties | former]) if former else {}
+    staying = {holders[party.hex()] for party in parties if party.hex() in holders}
+    replaced = {party for party in former if party.hex() in holders and holders[party.hex()] in staying}
+    return [KitRisk(header, parties | replaced, threshold) for header in headers]
 
 
 def risks_in(facts: Facts) -> set[tuple[Hashable, str]]:
@@ -134,9 +143,7 @@ def refuse_risks(share: KeyShare, certificates: Iterable[str], parties: Sequence
     """
     if keeps_quorum(share, parties, threshold):
         return
-    risks = _risks(
-        KitRisk(header_in(certificate), set(map(bytes.fromhex, parties)), threshold) for certificate in certificates
-    )
+    risks = _risks(_under_quorum(certificates, set(map(bytes.fromhex, parties)), threshold))
     if risks:
         hanging = MovedKey.objects.filter(
             move__state=Move.State.APPROVED, attempts__old_share=share, attempts__ended_at=None

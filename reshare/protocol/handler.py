@@ -52,7 +52,7 @@ from reshare.possession.status import FRESH
 from reshare.possession.topics import topics_of
 from reshare.protocol import kits, mismatches, queries
 from reshare.protocol.hello import completion_receipts, highest_k, old_quorum_of
-from reshare.protocol.recipients import check_recipients
+from reshare.protocol.recipients import check_promises, check_recipients
 from reshare.rule.types import Kind
 from reshare.signals import batch_finished
 from vertex.errors import ApiError
@@ -204,6 +204,7 @@ class ReshareHandler(ReplayedHandler):
             if receipt.party != party or receipt.kind != receipts.PROMISED or promised != ballot:
                 raise Blame({party}, "round 1: a dealer's PROMISED receipt is about another attempt")
         together(commit_all, partial(_store_promises, row, verified))
+        check_promises(row, verified.values())
         kits.accept_kits(session, promises.kits)
         _check_may_deal(session)
         _use_approval(session, lease)

@@ -8,9 +8,12 @@ from collections.abc import Collection, Sequence
 from django.conf import settings
 
 from audit import peer_names
+from keys.receipts.signed import Receipt
 from keys.sessions.faults import SIGNS_ALONE, UNPROVED_SHARE, CallMismatch, ExplainedRefusal
 from mpc.attempt import HelloComplete
 from mpc.identity import encode_keygen_id
+from reshare.engine.unsigned_receipts import impostors_among
+from reshare.models import Reshare
 from reshare.quorum_risks import Holder, Quorum, newly_signing_alone
 
 
@@ -27,6 +30,27 @@ class UnprovedShares(ExplainedRefusal):
             "as a new party"
         )
         super().__init__("reshare_conflict", text)
+
+
+class ReplacedCards(ExplainedRefusal):
+    """The error for a reshare in which these parties (32 bytes each) take part without their vertex's present card."""
+
+    cause = UNPROVED_SHARE
+
+    def __init__(self, parties: Collection[bytes]) -> None:
+        names = ", ".join(map(encode_keygen_id, parties))
+        text = (
+            f"no share was dealt, because the vertex of {names} has a new card, which has not vouched for this party. "
+            "Someone may be using a copy of that vertex, so ask its operators. If you have only just accepted the "
+            "card, retry in a minute"
+        )
+        super().__init__("reshare_conflict", text)
+
+
+def check_promises(row: Reshare, promises: Collection[Receipt]) -> None:
+    """Raise ApiError if this party must not deal to the parties that have signed these promises."""
+    if row.old_share_id is not None and row.run != Reshare.Run.THROUGH and (parties := impostors_among(row, promises)):
+        raise ReplacedCards(parties)
 
 
 def refuse_lone_signer(old: Sequence[str], old_threshold: int, new: Sequence[str], new_threshold: int) -> None:

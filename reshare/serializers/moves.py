@@ -191,6 +191,9 @@ class PlanAnswer(serializers.Serializer[Any]):
     absent = serializers.ListField(
         child=serializers.CharField(), help_text="Leaving vertices that the move goes ahead without."
     )
+    renews = serializers.CharField(
+        required=False, help_text="The vertex that stays, but replaces its party because it has renewed its identity."
+    )
     old_threshold = serializers.IntegerField(help_text="Threshold of the old quorum.")
     new_threshold = serializers.IntegerField(help_text=help_texts.NEW_THRESHOLD)
     until = serializers.DateTimeField(help_text="No reshare begins after this time.")

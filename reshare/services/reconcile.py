@@ -19,6 +19,7 @@ from django.db.models import QuerySet
 from audit import services as audit
 from keys.calls.sealed_secrets import ensure_box
 from keys.exports.whole_key import restore_export_marks
+from keys.identity_switch import complete_switch
 from keys.keygen import receipts as keygen_receipts
 from keys.models import KeyShare, PairState, PartyIdentity
 from keys.receipts import audit_heads
@@ -94,6 +95,7 @@ def reconcile() -> None:
     host_changes.check_rules()
     host_changes.check_settings()
     check_worker_secrets()
+    complete_switch()
     end_waivers_and_overrides()
     destroy_orphaned_keys()
     _restore_rows()

@@ -51,6 +51,7 @@ class ReshareRequest:
     expected_pubkey: bytes | None = None
     kits: Sequence[bytes] = ()  # the ids of the recovery kits that a joining party accepts without a move
     move_id: UUID | None = None  # if set, only the approval of this move can allow the reshare
+    succeeds: UUID | None = None  # this vertex's old share, if a joining party takes its place in that move
     is_refresh: bool = False
 
 
@@ -179,7 +180,8 @@ def _build_reshare(party: Participant, request: ReshareRequest) -> Reshare:
     new_parties = [each.hex() for each in parties]
     if not is_joining:  # a joining party learns the old quorum from the hellos
         _check_no_lone_signer(share, request, new_parties)
-    moved = approved_key(share, new_parties, request.new_threshold, refresh=request.is_refresh)
+    approved = share if request.succeeds is None else KeyShare.objects.defer("sealed_share").get(id=request.succeeds)
+    moved = approved_key(approved, new_parties, request.new_threshold, refresh=request.is_refresh)
     if request.move_id is not None and (moved is None or moved.move_id != request.move_id):
         raise ApiError("reshare_conflict", "the operators' approval of this quorum change does not cover this reshare")
     if not is_joining and moved is None and not request.is_refresh:

@@ -22,7 +22,7 @@ READ_ONLY = {
     *("card", "keys", "moves", "proof", "report", "status", "watch"),
     *("custodians challenge", "custodians list", "decisions list", "decisions show", "kits download", "kits list"),
     *("payments history", "payments list", "payments show", "peers former-cards", "peers list"),
-    "standing-approvals list",
+    *("renewal status", "standing-approvals list"),
 }
 PAYMENT_COMMANDS = ("payments speed-up", "payments cancel")
 LOST, DOWN = httpx.ReadError("reset"), httpx.ConnectError("refused")

@@ -20,6 +20,7 @@ from keys.models import (
     PartyIdentity,
     Passkey,
     Policy,
+    Renewal,
     ShareExport,
 )
 from keys.party_lists import PartyList, digits_of
@@ -238,6 +239,11 @@ def _resume_peer(key: KeyShare) -> Decision:
     return asked("resume_peer", "peer:beta")
 
 
+def _renewal(key: KeyShare) -> Decision:
+    Renewal.objects.create(card=new_keys().card("alpha"), asked_by="admin", prepared_at=timezone.now())
+    return asked("renewal", "vertex", was_stolen=True)
+
+
 # For each kind, a function that asks for such a decision about this key.
 MAKERS: dict[str, Callable[[KeyShare], Decision]] = {
     "call": lambda key: call(key, "call", "sign", peer="beta", msg="616263", hash_algo="sha256"),
@@ -284,4 +290,5 @@ MAKERS: dict[str, Callable[[KeyShare], Decision]] = {
     "peer": _peer,
     "peers": _peers,
     "resume_peer": _resume_peer,
+    "renewal": _renewal,
 }

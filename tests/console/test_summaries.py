@@ -155,6 +155,7 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
     "start": (f"{OPERATOR} start this vertex again.", "valid", ["to be safe"]),
     "peer": (f"{OPERATOR} accept bank as a new peer.", "valid", ["Fingerprint", "It calls itself A Bank"]),
     "peers": (f"{OPERATOR} accept bank and fund as new peers.", "valid", ["Fingerprint of fund"]),
+    "renewal": (f"{OPERATOR} switch this vertex to its new card.", "destroyed", ["New fingerprint", "stolen"]),
     "resume_peer": (f"{OPERATOR} resume the suspended peer beta.", "valid", ["Fingerprint"]),
 }
 

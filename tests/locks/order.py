@@ -6,8 +6,8 @@ from uuid import UUID
 
 # A transaction must not wait for a row of one table while it holds a row of a later one.
 ORDER = """
-    account wallets_payment peers_owncard peers_plan reshare_move reshare_bulkdeletion keys_partyidentity
-    keys_keyshare keys_apikey peers_peer peers_standingapproval keys_apiuser keys_policy keys_rule
+    account wallets_payment keys_node keys_renewal keys_inbox peers_owncard peers_plan reshare_move reshare_bulkdeletion
+    keys_partyidentity keys_keyshare keys_apikey peers_peer peers_standingapproval keys_apiuser keys_policy keys_rule
     keys_countedrequest keys_rulecount keys_pairstate keys_receipt keys_peerhead audit_deletion
     keys_protocolsession reshare_reshare reshare_movedkey peers_plannedkey audit_holding
     reshare_proofchallenge reshare_sharereport reshare_responsecount
@@ -57,7 +57,7 @@ HARMLESS = {
     ("check_signed", "keys_operator"): "a person gives one answer at a time",
     ("use_decision", "audit_decision"): "`withdraw` skips an approval that is being used",
     ("wake_worker", "keys_protocolsession"): "a settling session never locks its reshare after itself",
-    ("_discard_unused", "keys_keyshare"): "these shares have never signed",
+    ("discard_unused", "keys_keyshare"): "these shares have never signed",
     ("user_delete", None): "the user has no key",
     ("clean_up_task", None): "its rows have long been out of use",
     ("delete_old_plans", None): "the same",

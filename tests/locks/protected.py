@@ -34,6 +34,7 @@ _POLICIES = "keys.policies."
 _HOLDINGS = "keys.shares.holdings:"
 _ABOUT_HOLDINGS = "reshare.ledger.decisions:HoldingDecision.carry_out"
 _REMOVE_GRANTS = {f"{_POLICIES}editing:grants_remove": "it only takes grants away"}
+_INHERITED = {"reshare.engine.successors:store_inherited": "a new party gets those of the old one"}
 
 FACTS = {
     "a share's suspension": Fact(
@@ -56,7 +57,9 @@ FACTS = {
             "reshare.orders.sharing_orders:order_deletion": "its order is of another kind",
         },
     ),
-    "a key's policy": Fact(sets("keys_keyshare", "policy_id"), f"{_POLICIES}attaching:attach_to_keys", "Authority"),
+    "a key's policy": Fact(
+        sets("keys_keyshare", "policy_id"), f"{_POLICIES}attaching:attach_to_keys", "Authority", _INHERITED
+    ),
     "the rules of a key's old quorum": Fact(
         sets("keys_keyshare", "received_policies"),
         f"{_POLICIES}attaching:discard_received_rules",
@@ -64,6 +67,7 @@ FACTS = {
         {
             f"{_POLICIES}attaching:attach_to_keys": "a policy replaces them",
             "keys.shares.storage:share_row_from_journal": "it stores them with the share",
+            **_INHERITED,
         },
     ),
     "a key's owner": Fact(sets("keys_keyshare", "user_id"), f"{_POLICIES}owners:OwnerOfKey.carry_out", "Decision"),

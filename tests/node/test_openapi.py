@@ -248,7 +248,5 @@ def test_creating_operations_accept_an_idempotency_key_and_slow_ones_a_wait_pref
     assert keyed == CREATING | CREATING_IMMEDIATELY | RETURNING_SECRETS | paying | transit
     assert {route for route, names in headers.items() if "Prefer" in names} == CREATING | {"get /audit/head"}
     waiting = {route for route, operation in found.items() if "202" in operation["responses"]}
-    assert (
-        waiting
-        == CREATING | {"get /audit/head", "post /custodians", "post /peers", "post /peers/{name}/resume"} | PROPOSING
-    )
+    decided = {"post /custodians", "post /peers", "post /peers/{name}/resume", "post /renewal/switch"}
+    assert waiting == CREATING | {"get /audit/head"} | decided | PROPOSING

@@ -279,6 +279,15 @@ def peer_changes(site: Site) -> None:
     site.acts_once(f"peers accept c {site.quorum.vertices['c'].card().card} --at a", "peer.accepted", check=DECISIONS)
 
 
+def renewal(site: Site) -> None:
+    site.acts_once("renewal prepare --at a", "renewal.prepared")
+    site.acts_once("renewal switch --not-stolen --yes --at a", "node.renewed", check=DECISIONS)
+    assert "waiting for b, c" in site.lose("renewal continue --at a").stdout
+    for name in "bc":
+        site.quorum.vertices[name].accept_peer("a", site.a.card().card, replace=True)
+    until(lambda: site.a.renewal().peers, ())
+
+
 # The commands that each scenario covers. tests/client/test_lost_responses.py has the payments, and checks for gaps.
 SCENARIOS: dict[Callable[[Site], None], Sequence[str]] = {
     signatures: ["sign"],
@@ -294,6 +303,7 @@ SCENARIOS: dict[Callable[[Site], None], Sequence[str]] = {
     users: ["users create"],
     refusals: ["peers refuses"],
     peer_changes: [f"peers {verb}" for verb in ("lost", "found", "stolen", "suspend", "resume", "remove", "accept")],
+    renewal: ["renewal prepare", "renewal switch", "renewal continue"],  # last, because its moves stay open
 }
 
 

@@ -103,8 +103,15 @@ def new_quorum(about: Mapping[str, Any]) -> SafeString:
 def move_text(about: Mapping[str, Any], titles: Sequence[str]) -> SafeString:
     """Return the keys of a move and its change, such as "3 keys: c leaves and d joins"."""
     keys = format_html("the key {}", quoted(titles[0])) if len(titles) == 1 else counted(len(titles), "key")
+    if "renews" in about:
+        return format_html("{}: {}", keys, renewal_text(about["renews"]))
     thresholds = [(about["old_threshold"], about["new_threshold"])]
     return format_html("{}: {}", keys, change_text(known(about["leaving"]), known(about["joining"]), thresholds))
+
+
+def renewal_text(name: str) -> SafeString:
+    """Return the change in which a vertex replaces its own party."""
+    return format_html("{} renews its identity, and no vertex leaves or joins", listed([name]))
 
 
 def only_asks_itself(about: Mapping[str, Any]) -> bool:

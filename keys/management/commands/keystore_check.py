@@ -8,14 +8,14 @@ from typing import Any
 from django.conf import settings
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
-from keys.models import BoxKey, KeyShare, Node, PairState, PartyIdentity, ProtocolSession
+from keys.models import BoxKey, KeyShare, Node, PairState, PartyIdentity, ProtocolSession, Renewal
 from keys.vertex_identity import known_node
 from keystore import Keystore, KeystoreError, keystore
 from keystore.files import FileKeystore
 from keystore.master_keys import has_other_master_key
 from keystore.root_keys import State
 
-_HOLDERS = (KeyShare, PairState, PartyIdentity, ProtocolSession, Node, BoxKey)
+_HOLDERS = (KeyShare, PairState, PartyIdentity, ProtocolSession, Node, Renewal, BoxKey)
 _LONGEST_NAME = f"check-name/{'0' * 64}/{'0' * 64}"  # as long as a completion certificate's
 
 

@@ -30,7 +30,7 @@ from peers.cards import keep_card
 from peers.delivery import deliver
 from peers.letters.sending import channel_to
 from peers.models import Peer, PeerParty
-from peers.own_keys import own_keys
+from peers.own_keys import ensure_card, own_keys
 from peers.parties.queries import store_party
 from reshare.models import Reshare
 from reshare.services.delete_share import delete_request
@@ -125,6 +125,7 @@ class Sites:
 
     def exchange_cards(self, name):
         self.become(name)
+        ensure_card()
         self.cards[name] = own_keys()
         for other in self.cards.keys() - {name}:
             self._accept(name, other)

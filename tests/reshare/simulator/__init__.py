@@ -1,9 +1,9 @@
 """Random histories of reshares and faults on the real product, judged by oracles that read every vertex's bytes.
 
-A history is a list of steps (`steps`): requests (`requests`, `backups`), operators' actions (`operators`), faults
-(`faults`), a `thief`'s attacks and, in scripts, `expectations`. `openings`, `generator`, `temptations` and `intrusions`
-draw them from a seed. `world` runs the vertices and the thief's `seats` after each step, and `runner` plays and shrinks
-histories.
+A history is a list of steps (`steps`): requests (`requests`, `backups`, `renewals`), operators' actions (`operators`),
+faults (`faults`), a `thief`'s attacks and, in scripts, `expectations`. `openings`, `generator`, `temptations` and
+`intrusions` draw them from a seed. `world` runs the vertices and the thief's `seats` after each step, and `runner`
+plays and shrinks histories.
 
 The oracles get their facts from `truth` and `evidence`, and never from the product's conclusions. Five protect the key:
 

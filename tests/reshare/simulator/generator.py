@@ -8,7 +8,7 @@ import random
 
 from reshare.models import Reshare
 from tests.reshare.ledger.sites import NAMES
-from tests.reshare.simulator import operators, requests
+from tests.reshare.simulator import operators, renewals, requests
 from tests.reshare.simulator.intrusions import Intrusion
 from tests.reshare.simulator.openings import REQUESTS, failover, outage, random_request
 from tests.reshare.simulator.steps import step
@@ -34,6 +34,7 @@ class Generator:
         draw = random.Random(f"{'trunk' if is_trunk else 'branch'} {seed}")
         self.world, self.draw, self.is_trunk = world, draw, is_trunk
         self.length = draw.choice([0, 1, 2, 4, 8, 12]) if is_trunk else draw.randint(4, 9)
+        self.renews = not is_trunk and seed % 4 == 2
         self.is_tempting = not is_trunk and draw.random() < 0.6
         self.is_curious = not is_trunk and draw.random() < 0.6  # it begins with a rare offer, if there is one
         kinds = draw.choices(list(FAULTS), list(FAULTS.values()), k=draw.choice([1, 2, 2, 3]))
@@ -74,6 +75,8 @@ class Generator:
 
     def __iter__(self):
         truth, quiet = self.world.truth, 0
+        for chosen in self._renewal() if self.renews else ():
+            yield chosen
         for chosen in self._rare_offers() if self.is_curious else ():
             yield chosen
             self.moments.append(truth.time)
@@ -129,6 +132,10 @@ class Generator:
         else:
             names = "".join(sorted(each.vertex for each in world.truth.generation(bytes(share.gid))))
             yield random_request(draw, way, names, share.threshold, len(world.truth.keys), world.online)
+
+    def _renewal(self):
+        holders = "".join(self._holders())
+        yield from renewals.random_renewal(self.draw, self.draw.choice(holders), holders)
 
     def _intrusions(self):
         yield from Intrusion(self.world, self.draw)

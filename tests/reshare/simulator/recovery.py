@@ -15,7 +15,7 @@ from mpc.schemes import group_of
 from tests.reshare.ledger.sites import NAMES
 from tests.reshare.possession.matrix import UNREADABLE, Stored, _may_sign, signs
 from tests.reshare.rescue import recover_key
-from tests.reshare.simulator import faults, operators, requests
+from tests.reshare.simulator import faults, operators, renewals, requests
 from tests.reshare.simulator.advice import follow_pages, rounds
 from tests.reshare.simulator.destruction import last_loss
 from tests.reshare.simulator.evidence import Risk, excuse_for
@@ -38,6 +38,7 @@ def end_faults(world):
         if name in world.truth.damaged:
             world.restart(name)
     world.settle()
+    renewals.accept_cards(world, at=NAMES)
     world.wait(61)
 
 

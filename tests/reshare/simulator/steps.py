@@ -38,7 +38,7 @@ def step(name, **arguments):
 def parse(text):
     """Return the steps in a text that has one on each line."""
     steps = []
-    for name, *words in map(str.split, text.strip().splitlines()):
+    for name, *words in filter(None, map(str.split, text.splitlines())):
         pairs = (word.split("=") for word in words)
         steps.append(
             step(name, **{key: int(value) if re.fullmatch(r"-?\d+", value) else value for key, value in pairs})

@@ -128,7 +128,7 @@ class World:
             self.sites.become(name)
             install_clock()
             self._add_operators(name)
-        self._find_letterboxes()
+        self.find_letterboxes()
 
     def _add_operators(self, name):
         self.enter(name)
@@ -136,7 +136,7 @@ class World:
             entry = OperatorEntry(username=operator, password=PASSWORD, groups=["approver"])
             operator_ensure(entry=entry, actor="system")
 
-    def _find_letterboxes(self):
+    def find_letterboxes(self):
         self.network.traffic.letterboxes.clear()
         for name in NAMES:
             self.enter(name)
@@ -166,7 +166,7 @@ class World:
         self._add_operators(name)
         self.sites.exchange_cards(name)
         self.end_peerings()
-        self._find_letterboxes()
+        self.find_letterboxes()
         self.restart(name, is_restored=True)
 
     def _see_posted(self, room, body):

@@ -81,6 +81,7 @@ from vertex_client.answers.policies import (
     StopState,
     Verdict,
 )
+from vertex_client.answers.renewal import RemainingKey, Renewal, RenewalSwitch
 from vertex_client.answers.reshares import (
     BackupsDecision,
     DecisionOption,
@@ -186,7 +187,10 @@ __all__ = [
     "QuorumView",
     "Receipts",
     "Received",
+    "RemainingKey",
     "Remains",
+    "Renewal",
+    "RenewalSwitch",
     "Replacement",
     "Report",
     "RequestProgress",

@@ -295,6 +295,7 @@ class Plan:
     operation_id: str | None
     vertices: tuple[PeerOutcome, ...]
     without_grant: tuple[str, ...] = ()  # new parties that won't sign if this vertex asks
+    renews: str | None = None  # the vertex that stays, but replaces its party
 
 
 @dataclass(frozen=True)

@@ -17,6 +17,7 @@ from vertex_client.cli import (
     keys,
     payments,
     peers,
+    renewal,
     reports,
     reshares,
     signing,
@@ -40,6 +41,7 @@ users = typer.Typer(help="Manage API users at the vertices (admin).", no_args_is
 app.add_typer(users, name="users")
 app.add_typer(backups.app, name="backup")
 app.add_typer(peers.app, name="peers")
+app.add_typer(renewal.app, name="renewal")
 app.add_typer(custodians.app, name="custodians")
 app.add_typer(custodians.kits, name="kits")
 app.add_typer(payments.app, name="payments")

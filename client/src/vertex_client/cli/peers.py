@@ -28,7 +28,7 @@ STEPS = NEXT_STEPS | {
 
 
 @contextmanager
-def _vertex(session: Session, at: str | None) -> Iterator[Vertex]:
+def chosen_vertex(session: Session, at: str | None) -> Iterator[Vertex]:
     """Yield the client of the chosen vertex. If the `with` block fails, print the error and exit."""
     with session.quorum(only=at) as quorum:
         try:
@@ -41,7 +41,7 @@ def _vertex(session: Session, at: str | None) -> Iterator[Vertex]:
 def card(context: typer.Context, at: AtOne = None) -> None:
     """Show a vertex's card and its fingerprint digits, which other operators verify over a separate channel."""
     session: Session = context.obj
-    with _vertex(session, at) as vertex:
+    with chosen_vertex(session, at) as vertex:
         own = vertex.card()
         session.line(as_json(own) if session.json else f"{printable(own.card)}\ndigits {printable(own.digits)}")
 
@@ -50,7 +50,7 @@ def card(context: typer.Context, at: AtOne = None) -> None:
 def list_peers(context: typer.Context, at: AtOne = None) -> None:
     """List peers with their last contact and signature counts."""
     session: Session = context.obj
-    with _vertex(session, at) as vertex:
+    with chosen_vertex(session, at) as vertex:
         peers = vertex.peers().results
         if session.json:
             session.line(as_json(peers))
@@ -64,7 +64,7 @@ def list_peers(context: typer.Context, at: AtOne = None) -> None:
 def former_cards(context: typer.Context, at: AtOne = None) -> None:
     """Print replaced cards and the cards of removed peers, which auditors need to verify earlier reshares."""
     session: Session = context.obj
-    with _vertex(session, at) as vertex:
+    with chosen_vertex(session, at) as vertex:
         cards = vertex.peers().former_cards
         if session.json:
             session.line(as_json(cards))
@@ -92,7 +92,7 @@ def accept(
 ) -> None:
     """Accept a card, or replace the card of a peer (admin, two operators)."""
     session: Session = context.obj
-    with _vertex(session, at) as vertex:
+    with chosen_vertex(session, at) as vertex:
         if digits is not None and not digits.strip():
             raise ValueError("--digits is empty: give the 30 digits that the peer's operators see")
         _print_change(session, vertex.accept_peer(name, card, digits=digits, replace=replace))
@@ -102,7 +102,7 @@ def accept(
 def suspend(context: typer.Context, name: Name, at: AtOne = None, reason: Reason = None) -> None:
     """Suspend a peer, and end its open requests (admin)."""
     session: Session = context.obj
-    with _vertex(session, at) as vertex:
+    with chosen_vertex(session, at) as vertex:
         _print_change(session, PeerChange(vertex.suspend_peer(name, reason=reason)))
 
 
@@ -110,7 +110,7 @@ def suspend(context: typer.Context, name: Name, at: AtOne = None, reason: Reason
 def resume(context: typer.Context, name: Name, at: AtOne = None, reason: Reason = None) -> None:
     """Resume a suspended peer (admin, two operators)."""
     session: Session = context.obj
-    with _vertex(session, at) as vertex:
+    with chosen_vertex(session, at) as vertex:
         _print_change(session, vertex.resume_peer(name, reason=reason))
 
 
@@ -123,7 +123,7 @@ def remove(
 ) -> None:
     """Remove a peer and end its open requests (admin). Keys are not deleted."""
     session: Session = context.obj
-    with _vertex(session, at) as vertex:
+    with chosen_vertex(session, at) as vertex:
         if not yes:
             found = printable(vertex.peer(name).name)
             typer.confirm(
@@ -137,7 +137,7 @@ def remove(
 def lost(context: typer.Context, holder: Holder, at: AtOne = None, reason: Reason = None) -> None:
     """Record that a vertex and all its shares are permanently lost (admin, two operators)."""
     session: Session = context.obj
-    with _vertex(session, at) as vertex:
+    with chosen_vertex(session, at) as vertex:
         _print_decision(session, vertex.record_holder_lost(holder, reason=reason), f"{holder} is recorded as lost")
 
 
@@ -145,7 +145,7 @@ def lost(context: typer.Context, holder: Holder, at: AtOne = None, reason: Reaso
 def found(context: typer.Context, holder: Holder, at: AtOne = None, reason: Reason = None) -> None:
     """Record that a lost vertex has been found (admin, two operators)."""
     session: Session = context.obj
-    with _vertex(session, at) as vertex:
+    with chosen_vertex(session, at) as vertex:
         _print_decision(session, vertex.record_holder_found(holder, reason=reason), f"{holder} is recorded as found")
 
 
@@ -153,7 +153,7 @@ def found(context: typer.Context, holder: Holder, at: AtOne = None, reason: Reas
 def stolen(context: typer.Context, holder: Holder, at: AtOne = None, reason: Reason = None) -> None:
     """Record for ever that a vertex's current and old shares were stolen (admin, two operators)."""
     session: Session = context.obj
-    with _vertex(session, at) as vertex:
+    with chosen_vertex(session, at) as vertex:
         decision = vertex.record_holder_stolen(holder, reason=reason)
         _print_decision(session, decision, f"the shares of {holder} are recorded as stolen")
 
@@ -162,7 +162,7 @@ def stolen(context: typer.Context, holder: Holder, at: AtOne = None, reason: Rea
 def refuses(context: typer.Context, holder: Holder, at: AtOne = None, reason: Reason = None) -> None:
     """Record that a vertex refuses to erase its old shares and backups (admin, two operators)."""
     session: Session = context.obj
-    with _vertex(session, at) as vertex:
+    with chosen_vertex(session, at) as vertex:
         decision = vertex.record_holder_refused(holder, reason=reason)
         _print_decision(session, decision, f"{holder} is recorded as refusing to erase")
 

@@ -10,6 +10,7 @@ from vertex_client.routes.payments import PaymentRoutes
 from vertex_client.routes.peers import PeerRoutes
 from vertex_client.routes.plans import PlanRoutes
 from vertex_client.routes.policies import PolicyRoutes
+from vertex_client.routes.renewal import RenewalRoutes
 from vertex_client.routes.reshares import ReshareRoutes
 from vertex_client.routes.signing import SigningRoutes
 from vertex_client.routes.webhooks import WebhookRoutes
@@ -22,6 +23,7 @@ class Routes(
     MovingRoutes,
     AdminRoutes,
     PeerRoutes,
+    RenewalRoutes,
     PlanRoutes,
     CustodianRoutes,
     PolicyRoutes,
