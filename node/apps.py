@@ -164,7 +164,7 @@ def _bind_questions() -> None:
 
 
 def _bind_decisions() -> None:
-    from audit.services import DeleteShare, register
+    from audit.services import register
     from keys.accounts.operators import OperatorGroups, RemovePasskeys
     from keys.address_book.decimals import TokenDecimals
     from keys.exports.backup_decision import ShareBackup
@@ -187,13 +187,14 @@ def _bind_decisions() -> None:
     from reshare.ledger.keystore_copies import KEYSTORE_UNCOPIED
     from reshare.ledger.losses import FOUND, LOST
     from reshare.ledger.write_offs import REFUSED, STOLEN
+    from reshare.orders.attempt_orders import DeleteOldShare
     from reshare.orders.backups_decision import BackupsDestroyed
     from reshare.orders.bulk_decision import DeleteShares
     from reshare.orders.decisions import CHOICES
     from reshare.orders.rescue import Rescue
     from wallets.ethereum.payments import orders
 
-    shares = DeleteShare(), DeleteShares(), LiftBans(), LetAct(), ShareBackup(), Rescue()
+    shares = DeleteOldShare(), DeleteShares(), LiftBans(), LetAct(), ShareBackup(), Rescue()
     access = StartDecision(), NewApiKey(), OwnerOfKey(), OperatorGroups(), RemovePasskeys()
     policies = *CALLS, PolicyOfKey(), PolicyOfUser(), RemoveRule(), ChangeSchedule(), TokenDecimals()
     reshares = *CHOICES.values(), PlannedMove(), BackupsDestroyed()

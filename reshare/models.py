@@ -298,6 +298,9 @@ class ProofChallenge(models.Model):
     # The other holders' answers to pass on, as {party in hex: answer in hex}: from the room, and from letters.
     other_answers = models.JSONField(default=dict, db_default={})
     carried_answers = models.JSONField(default=dict, db_default={})
+    # The holders that haven't answered another party, as {party in hex: since when} (`reshare.possession.unanswered`).
+    noted_serial = models.BigIntegerField(default=-1, db_default=-1)
+    unanswered = models.JSONField(default=dict, db_default={})
 
     class Meta:
         default_permissions = ()

@@ -33,6 +33,7 @@ from reshare.quorum_risks import QuorumRisk
 from reshare.rule.types import VOTES, Kind
 from reshare.status.observing import situation_of
 from reshare.status.risks import ROLES, risks_of_reshare
+from reshare.status.sentences import plain_words
 from reshare.status.situation import Situation
 from vertex.errors import ApiError
 
@@ -152,8 +153,8 @@ def _risk(risk: QuorumRisk, role: str, names: Mapping[str, str]) -> dict[str, An
 
 
 def _situation(situation: Situation, names: Mapping[str, str]) -> dict[str, Any]:
-    words = situation.plain(lambda parties, word: plain_names(parties, names, word), clock.now())
-    delivery = situation.observed.delivery
+    words = plain_words(situation, lambda parties, word: plain_names(parties, names, word), clock.now())
+    delivery = situation.observed.reach.delivery
     return {
         "phase": situation.phase,
         "waits_for": list(situation.waits_for),
@@ -165,7 +166,7 @@ def _situation(situation: Situation, names: Mapping[str, str]) -> dict[str, Any]
             {"action": action, "effect": effect, "text": words.effects[action]}
             for action, effect in situation.actions.items()
         ],
-        "untold": list(situation.observed.untold),
+        "untold": list(situation.observed.reach.untold),
         "carry_file_to": list(delivery.recipients) if delivery else [],
     }
 

@@ -31,6 +31,7 @@ from vertex.errors import ApiError
 
 State = BulkDeletionItem.State
 _CANCELLING = "Cancelling casts no vote. Queued and held deletions become pending, unless enough others have confirmed."
+_REFRESHED = 50  # with more keys, the page is updated less often, because that is costly
 _WHY_LEFT_OUT: dict[str, str] = {
     State.NOT_PENDING: "It was decided separately, or its reshare no longer needs this vote.",
     State.NOT_READY: "Not every new holder has stored its share yet.",
@@ -102,7 +103,7 @@ class BulkDeletionPage(DecisionPage):
     def consequence(self, step: AnswerEffect) -> Text:
         if step is AnswerEffect.PROPOSE or not self.situations:
             return super().consequence(step)
-        last_votes_first = sorted(self.situations, key=lambda texts: -len(texts.situation.observed.confirmed))
+        last_votes_first = sorted(self.situations, key=lambda texts: -len(texts.situation.observed.votes.confirmed))
         return _counted_texts([texts.effect(Action.CONFIRM) for texts in last_votes_first])
 
     def meaning(self) -> Text:
@@ -122,6 +123,10 @@ class BulkDeletionPage(DecisionPage):
             context["closed"] = "operators have already confirmed it" if is_approved else ""
         return context | {
             "above_facts": "console/parts/bulk_deletion.html",
+            "below_form": "console/parts/bulk_keys.html",
+            "heading": _finished_heading(covered) if is_approved else "",
+            "is_running": bool(self.situations or waiting),
+            "refresh": 3 if len(self.lines) <= _REFRESHED else 15,
             "covered": covered,
             "left_out": [line for line in self.lines if line.why_left_out],
             "is_approved": is_approved,
@@ -136,6 +141,13 @@ class BulkDeletionPage(DecisionPage):
         """Ask about the first keys only, because all have the same holders and many challenges would slow them down."""
         first = bulk_deletions.in_turn(self.bulk.items.all()).values_list("deletion__attempt", flat=True)
         ask_on_opening(self.request, Reshare.objects.filter(rid__in=list(map(bytes.fromhex, first[: moves.AT_ONCE]))))
+
+
+def _finished_heading(covered: Sequence[KeyLine]) -> str:
+    """Return the heading of a bulk deletion that has erased all its shares, or else empty text."""
+    if not covered or any(line.item.deletion.state != Deletion.State.ERASED for line in covered):
+        return ""
+    return f"Finished: this vertex has erased {counted(len(covered), 'old share')}."
 
 
 def _lines(items: Sequence[BulkDeletionItem]) -> list[KeyLine]:

@@ -11,7 +11,7 @@ from audit.names import names_of
 from console.pages import moves, plans
 from console.pages.policy_pages import page_url
 from console.toolkit.lists.change_rows import Change
-from console.toolkit.status.progress import missing_in_reshare
+from console.toolkit.status.progress import wait_of
 from console.toolkit.wording import plans as plan_words
 from console.toolkit.wording.labels import Text, quoted
 from console.toolkit.wording.parties import change_of, keygen_ids, quorum_text
@@ -19,6 +19,8 @@ from keys.models import KeyShare, Scheme
 from peers.models import Plan
 from peers.plans.state import PlanState
 from reshare.models import Move, Reshare
+from reshare.status.observing import phases_of
+from reshare.status.phases import PHASES
 
 _Words = tuple[Text, str, Text]  # a change's heading, its phase, and the sentence about what is missing
 _IN_ROOM = "Missing: the other holders must join the room."
@@ -98,7 +100,9 @@ def _reshare(row: Reshare, names: Mapping[str, str]) -> _Words:
         heading = format_html("Reshare of the key {}: {}.", key, change)
     else:
         heading = format_html("Reshare of the key {} to the quorum {}.", key, quorum)
-    missing = _IN_ROOM if row.state == Reshare.State.WAITING else missing_in_reshare(row)
+    missing = _IN_ROOM if row.state == Reshare.State.WAITING else wait_of(row)
+    if row.state == Reshare.State.FAILED:
+        return heading, PHASES[phases_of([row])[row]].label, missing
     is_lost = row.state == Reshare.State.COMPLETE and row.lost_at is not None
     return heading, plan_words.LOST if is_lost else _PHASES.get(row.state, row.state), missing
 

@@ -74,8 +74,9 @@ def _search(request: HttpRequest, text: str) -> tuple[Wanted, str]:
     keys = dict(found[:MOST_KEYS])
     # A vertex that has left a key and joined it again had another identity before.
     earlier = KeyShare.objects.filter(public_key__in=list(filter(None, keys.values())), state__in=KeyShare.ENDED)
-    named = [spelling for term in terms_of(request, text) for spelling in (*spellings(term.text), *term.requests)]
-    ids = map(UUID, uuids_in(named))
+    terms = terms_of(request, text)
+    named = [spelling for term in terms for spelling in (*spellings(term.text), *term.requests)]
+    ids = [*map(UUID, uuids_in(named)), *(row_id for term in terms for row_id in term.explained_changes)]
     plans, has_older = _plans_without_share(text)
     wanted = Wanted({*keys, *earlier.values_list("identity", flat=True)}, [*ids, *plans])
     if len(found) > MOST_KEYS:

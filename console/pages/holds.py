@@ -70,7 +70,7 @@ def options_of(texts: AccountTexts) -> list[Option]:
 def has_silent_old_holder(texts: AccountTexts) -> bool:
     """Return whether an old holder doesn't respond, so that its share may be lost without anybody knowing."""
     row, seen = texts.account.reshare, texts.now.situation.observed
-    holders = (*seen.holders, *seen.awaited)
+    holders = (*seen.new_shares.holders, *seen.old_shares.awaited)
     return any(holder.is_unresponsive and holder.party.hex() in row.old_parties for holder in holders)
 
 

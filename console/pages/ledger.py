@@ -340,9 +340,9 @@ def _quorum_alarms(quorums: Sequence[holdings.OldQuorum], url: str) -> Iterator[
 def _advice_after_abort(row: Reshare) -> str:
     """Return why an aborted reshare's shares are still there, and who can destroy them."""
     seen = situation_of(row).observed
-    if seen.awaited:
-        return f"They are kept until {companies(holder.keygen_id for holder in seen.awaited)} has proved its old share"
-    missing = companies(party for party in seen.old if party not in seen.against)
+    if awaited := seen.old_shares.awaited:
+        return f"They are kept until {companies(holder.keygen_id for holder in awaited)} has proved its old share"
+    missing = companies(party for party in seen.votes.old if party not in seen.votes.against)
     cause = f"They are kept because {missing} has not voted to abort. " if missing else ""
     if row.new_share is not None and row.new_share.state == KeyShare.State.PARKED:
         return f"{cause}Destroy this vertex's unused share on the reshare's page"

@@ -12,7 +12,7 @@ from django.db.models.fields.json import KeyTransform
 from django.db.models.functions import Coalesce, Now
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
-from django.utils.html import format_html
+from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 from unfold.decorators import display
 
@@ -179,7 +179,7 @@ def summary_of(move: Move, state: PlanState | None) -> tuple[Text, str, Text]:
         phase = plan_words.UNERASED if live["unerased"] else done if stages == {"moved"} else "partly done"
     elif move.state == Move.State.PAUSED and phase in ("deciding", "running"):
         phase = "paused"
-    return heading, phase, live["missing"]
+    return heading, phase, format_html_join(" ", "{}", zip(filter(None, (live["missing"], live["waits"]))))
 
 
 def _phase_in_rooms(move: Move, stages: set[str]) -> str:
@@ -196,7 +196,7 @@ def _live(move: Move, state: PlanState | None) -> dict[str, Any]:
     keys = sorted(detail["keys"], key=lambda key: (key["stage"] == "moved", not key["waits_for"]))
     shown = MovedKeys(move, keys[:_SHOWN], vertices)
     about = facts.quorums_of(state) if state is not None else {"absent": []}
-    missing = shown.missing(plan_words.known(about["absent"]))
+    waits = shown.waits(plan_words.known(about["absent"]))
     stages = [f"{number} {'left out' if stage == 'refused' else stage}" for stage, number in detail["stages"].items()]
     unfinished = any(key["stage"] not in ("moved", "refused") for key in keys) and move.state != Move.State.REJECTED
     live = {
@@ -211,8 +211,9 @@ def _live(move: Move, state: PlanState | None) -> dict[str, Any]:
         "is_clean": all(key["stage"] == "moved" and not key["waits_for"] for key in keys),
         "remains": remain_of(Reshare.objects.filter(moved__move=move).values("identity")),
         "receipts_url": reverse("admin:audit_deletion_receipts_of_move", args=[move.id]),
-        "may_pause": move.state == Move.State.APPROVED and (unfinished or bool(missing)),
-        "refresh": (3 if len(keys) <= _SHOWN else 15) if unfinished or missing else 0,
+        "may_pause": move.state == Move.State.APPROVED and (unfinished or bool(waits)),
+        "refresh": (3 if len(keys) <= _SHOWN else 15) if unfinished or waits else 0,
+        "waits": waits,
         "decision_url": decision_url(MoveKeys.name, str(move.id)),
         "decide": _DECIDE.get(move.state, ""),
         **_about_backups(move, detail),
@@ -221,16 +222,16 @@ def _live(move: Move, state: PlanState | None) -> dict[str, Any]:
         "ids": [("id of the reshare", str(move.id))],
     }
     if state is not None:
-        live |= plans.progress_of(state, missing) | _of_plan(state, about, live)
+        live |= plans.progress_of(state) | _of_plan(state, about, live)
         return live | _without_result(state, live)
     change = _change([key["facts"] for key in keys], vertices, shown.name)
-    waits = ["the approval of this vertex's operators"] if live["decide"] and unfinished else []
+    missing = ["the approval of this vertex's operators"] if live["decide"] and unfinished else []
     return live | {
         "change": change,
         "heading": format_html("Reshare of {}: {}.", counted(len(keys), "key"), change),
         "state": badge(move.state),
         "asked_by": f"the API user {move.user.name}" if move.user is not None else "",
-        "missing": plan_words.missing_text([*waits, *missing]),
+        "missing": plan_words.missing_text(missing),
     }
 
 

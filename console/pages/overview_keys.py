@@ -69,7 +69,7 @@ class Status:
     @property
     def against(self) -> Text:
         """The old holders that have voted against, or empty text."""
-        parties = self.now.situation.observed.against
+        parties = self.now.situation.observed.votes.against
         return parties_text(parties, self.now.names) if parties else ""
 
 

@@ -25,7 +25,7 @@ from console.pages.overview_keys import Status, needing_attention, statuses_of
 from console.pages.policy_pages import page_url, render
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.lists.admins import GrowingAdmin, names_on
-from console.toolkit.status.progress import missing_in_reshare
+from console.toolkit.status.progress import wait_of
 from console.toolkit.wording import plans as plan_words
 from console.toolkit.wording.labels import Text, badge
 from keys import clock
@@ -134,7 +134,7 @@ def _time_left(whole: RequestProgress) -> str:
     return "unknown" if whole.seconds_left is None else rough_duration(whole.seconds_left)
 
 
-def progress_of(state: PlanState, also_missing: Iterable[Text] = ()) -> dict[str, Any]:
+def progress_of(state: PlanState) -> dict[str, Any]:
     """Return the variables for `console/parts/request_progress.html` that all plans have."""
     plan, phase, outcomes = state.plan, progress.phase_of(state), progress.outcomes_of(state)
     is_open = plan.ended_at is None and plan.stop is None
@@ -153,7 +153,7 @@ def progress_of(state: PlanState, also_missing: Iterable[Text] = ()) -> dict[str
         "reason": refusal.text if refusal is not None and state.in_stage("left_out", "idle") else "",
         "shown_reason": plan_words.with_canceller(refusal.text) if refusal is not None else "",
         "end_is_reported": refusal is not None and refusal.cause.vertex != state.own and not state.drives,
-        "missing": plan_words.missing_text([*answers, *also_missing]),
+        "missing": plan_words.missing_text(answers),
         "reporter": "" if state.drives else state.members.name(plan.driver),
         "is_reported": bool(answers) and not state.drives,
         "without_grant": plan_words.listed(progress.without_grant(state)) if is_open or phase == "done" else "",
@@ -283,7 +283,7 @@ def _live(state: PlanState) -> dict[str, Any]:
     share = KeyShare.objects.defer("sealed_share").filter(id=share_id).first() if share_id else None
     attempts = Reshare.objects.filter(session=key.seen.session_id).select_related("identity")
     reshare = attempts.first() if key.seen.session_id else None
-    missing = missing_in_reshare(reshare) if reshare is not None else ""
+    missing = wait_of(reshare) if reshare is not None else ""
     is_made = share is not None and (plan.kind == "refresh" or key.stage == "done")
     line = {
         "name": facts.title_of(about),

@@ -1,5 +1,6 @@
 """The pages on which an operator asks for a new key, a new quorum, a refresh, kits, or the replacement of a peer."""
 
+import re
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
@@ -22,7 +23,7 @@ from console.toolkit.forms.kits import KitForm
 from console.toolkit.forms.requests import NewKeyForm, QuorumForm, RefreshForm, ReplacementForm
 from console.toolkit.forms.terms import in_console_words, without_field
 from console.toolkit.lists.admins import BadList, ReadOnlyAdmin
-from console.toolkit.wording.labels import bold, counted, quoted
+from console.toolkit.wording.labels import Text, bold, counted, quoted
 from console.toolkit.wording.plans import KIT_COST
 from keys.models import KeyShare
 from keys.selectors import public_key_hex
@@ -30,11 +31,13 @@ from peers.models import Peer, Plan
 from peers.plans.content import MAX_REQUEST_REASON
 from peers.plans.members import Members
 from peers.plans.requests import IN_USE, Requester
+from reshare.models import Move
 from vertex.errors import ApiError
 
 WHO_ASKS = "Only operators and approvers can ask for a new key, a new quorum, a refresh or a recovery kit."
 _SHOWN = 200  # keys that a page lists
 _LINES = 4  # moves that are described one by one
+_OTHER_MOVE = re.compile(r"quorum change ([0-9a-f-]{36})")
 _Form = NewKeyForm | QuorumForm | RefreshForm | ReplacementForm | KitForm
 
 
@@ -186,7 +189,15 @@ def _outcome(receipt: str) -> dict[str, Any]:
     if not receipt.isalnum() or (outcome := once.outcome_of(receipt)) is None:
         raise Http404
     plans = Plan.objects.filter(id__in=outcome["plans"]).order_by("created_at")
-    left_out = [(*key, without_field(reason)) for *key, reason in outcome["left_out"]]
+    left_out = [(*key, _with_links(without_field(reason))) for *key, reason in outcome["left_out"]]
     whole, number = whole_request(plans), len(outcome["plans"])
     lines = [] if whole and number > _LINES else lines_of(plans)
     return {"number": number, "lines": lines, "left_out": left_out, **whole}
+
+
+def _with_links(reason: str) -> Text:
+    """Return the reason why a key is left out, with a link in place of another request's id."""
+    if (found := _OTHER_MOVE.search(reason)) is None:
+        return reason
+    before, url, after = reason[: found.start()], page_url(Move(id=UUID(found[1]))), reason[found.end() :]
+    return format_html('{}<a class="vx-link" href="{}">another reshare</a>{}', before, url, after)

@@ -48,20 +48,10 @@ from reshare.models import Reshare
 from reshare.orders.decisions import CHOICES, suspended
 from reshare.orders.rescue import Rescue, refusal_of
 from reshare.services.receive_receipts import bundle_of, receive
+from reshare.status.observing import phases_of
+from reshare.status.phases import PHASES
 from reshare.status.risks import ROLES, risks_of_reshare
 from vertex.errors import ApiError
-
-_TONES = {
-    "waiting": "gone",
-    "running": "busy",
-    "voting": "warn",
-    "committed": "busy",
-    "complete": "good",
-    "clean": "good",
-    "aborted": "bad",
-    "failed": "bad",
-    "superseded": "gone",
-}
 
 _NEW_SHARES = {"stored": ("stored", "good"), "waiting": ("not stored yet", "warn"), "failed": ("failed", "bad")}
 
@@ -128,7 +118,9 @@ class ReshareAdmin(GrowingAdmin):
     def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
         found = super().get_changelist_instance(request)
         signed = signed_names(Reshare.objects.filter(id__in=[row.id for row in found.result_list if row.moved_id]))
+        phases = phases_of(found.result_list)
         for row in found.result_list:
+            row.words = PHASES[phases[row]]
             row.names = with_signed(names_on(row), signed.get(row.attempt, {}))
         return found
 
@@ -145,9 +137,9 @@ class ReshareAdmin(GrowingAdmin):
         return badge(ROLES[row.role])
 
     @display(description="state")
-    def state_badge(self, row: Reshare) -> SafeString:
+    def state_badge(self, row: Any) -> SafeString:
         if row.lost_at is None:
-            return badge(row.state, _TONES[row.state])
+            return badge(row.words.label, row.words.tone)
         return phase_badge(LOST) if row.completed_at else badge("aborted, unused share written off", "gone")
 
     @display(description="alarms")

@@ -17,7 +17,9 @@ from console.toolkit.menu import CHANGES, TITLES, Menu, menu
 from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import badge, name_and_id, plain_state, short, typed_text, whole, with_capital
 from console.toolkit.wording.parties import holder_label, party_label
+from vertex import liveness
 from vertex.contacts import cut_off_clause
+from vertex.errors import ApiError
 
 register = template.Library()
 register.filter("badge", badge)
@@ -30,6 +32,16 @@ register.filter("typed", typed_text)
 register.filter("actor", actor_name)
 register.filter("with_capital", stringfilter(with_capital))
 register.simple_tag(cut_off_clause)
+
+
+@register.simple_tag
+def has_worker() -> bool:
+    """Return whether a worker is running, without which this vertex neither hears nor answers other holders."""
+    try:
+        liveness.require_worker()
+    except ApiError:
+        return False
+    return True
 
 
 @register.filter

@@ -30,7 +30,7 @@ from reshare.possession.selectors import open_old_quorum
 from reshare.selectors import progress
 from reshare.status.observing import situation_of
 from reshare.status.risks import PartyChange, attendances, risks_of
-from reshare.status.situation import PlainWords
+from reshare.status.sentences import PlainWords, plain_words
 from vertex.errors import ApiError
 from wallets.ethereum.accounts import signer_of
 from wallets.models import Payment
@@ -58,7 +58,7 @@ def situation_in_words(reshare: Reshare) -> PlainWords:
     situation = situation_of(reshare)
     parties = (encode_keygen_id(bytes.fromhex(party)) for party in (*reshare.old_parties, *reshare.new_parties))
     names = {party: quoted(name) for party, name in verified_names(set(parties)).items()}
-    return situation.plain(lambda some, word: plain_names(some, names, word), clock.now())
+    return plain_words(situation, lambda some, word: plain_names(some, names, word), clock.now())
 
 
 def holders_concerned(reshare: Reshare, trouble: str) -> str:

@@ -12,7 +12,7 @@ from django.db.models import F
 
 from reshare.engine.outside_room import outside_parties, tell_peers
 from reshare.models import ProofChallenge
-from reshare.possession import reports
+from reshare.possession import reports, unanswered
 from reshare.possession.messages import Challenge, Report, ShareState
 from reshare.possession.topics import Topic
 
@@ -21,6 +21,7 @@ def receive(topics: Iterable[Topic], encoded: bytes, message: Challenge | Report
     """Store a message if it is about one of these topics. Return whether this party now has something to do."""
     for topic in topics:
         if isinstance(message, Challenge) and message.subject == topic.subject:
+            unanswered.note_challenge(topic, message)
             return _receive_challenge(topic, encoded, message, by_letter=by_letter)
         if isinstance(message, Report) and message.gid == topic.gid:
             return _receive_report(topic, encoded, message, by_letter=by_letter)
@@ -56,6 +57,7 @@ def _receive_report(topic: Topic, encoded: bytes, report: Report, *, by_letter: 
         return False
     must_post = _pass_on(topic, encoded, report, by_letter=by_letter)
     is_news = reports.receive_answer(topic, report, encoded)
+    unanswered.note_report(topic, report, is_news=is_news)
     if is_news and report.state == ShareState.MISSING and _outsiders(topic):
         _write_soon(topic)
     return is_news or must_post

@@ -147,6 +147,15 @@ def accounts_of(rows: Sequence[Reshare], *, with_new_shares: bool = True) -> lis
     ]
 
 
+def destroyed_new_shares(account: Account) -> set[str]:
+    """Return the holders that have destroyed the new shares of an aborted or superseded reshare."""
+    row = account.reshare
+    if row.state not in (State.ABORTED, State.SUPERSEDED):
+        return set()
+    parked = Holding.objects.filter(key_id=row.identity_id, gid=row.new_gid, kind=Holding.Kind.PARKED)
+    return {holding.keygen_id for holding in parked.exclude(ended_at=None)}.intersection(account.stored)
+
+
 def _evidence(rows: Sequence[Reshare]) -> defaultdict[bytes, _Evidence]:
     found: defaultdict[bytes, _Evidence] = defaultdict(_Evidence)
     gids = {bytes(row.gid or b"") for row in rows}

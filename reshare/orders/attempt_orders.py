@@ -1,6 +1,6 @@
 """Orders about one reshare attempt, given by operators, policies and users. A worker carries them out."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any
 from uuid import UUID
 
@@ -10,7 +10,7 @@ from django.utils import timezone
 
 from audit import services as audit
 from audit.models import Deletion
-from audit.services import DeleteShare, OperatorAnswer
+from audit.services import DeleteShare, OperatorAnswer, Question
 from keys.models import KeyShare
 from keys.sessions.cancelling import may_cancel
 from keys.shares.permissions import require
@@ -61,6 +61,24 @@ def _locked(deletion: Deletion) -> Reshare:
     return row
 
 
+class DeleteOldShare(DeleteShare):
+    """The decision to delete an old share, which ends with its reshare."""
+
+    def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
+        question = super().question(subject, arguments)
+        attempt, party = Deletion.objects.values_list("attempt", "party").get(id=UUID(subject))
+        for row in Reshare.objects.filter(rid=bytes.fromhex(attempt), identity__public=party).defer("hellos"):
+            _check_not_ended(row)
+        return question
+
+
+def _check_not_ended(row: Reshare) -> None:
+    if row.state == State.ABORTED and not row.may_complete:
+        raise ApiError("already_voted", "this reshare was aborted, so the old share stays in use")
+    if row.state in (State.FAILED, State.CLEAN, State.SUPERSEDED):
+        raise ApiError("already_voted", "this reshare has ended, so the deletion can no longer be confirmed")
+
+
 def order_deletion(*, deletion: Deletion, actor: str, previous: str, is_automatic: bool, **_: Any) -> None:
     """Store the confirmation of a deletion as an order for the commit rule.
 
@@ -69,8 +87,7 @@ def order_deletion(*, deletion: Deletion, actor: str, previous: str, is_automati
     ordered to vote for the deletion.
     """
     row = _locked(deletion)
-    if row.state in (State.FAILED, State.CLEAN, State.SUPERSEDED):
-        raise ApiError("already_voted", "this reshare has ended, so the deletion can no longer be confirmed")
+    _check_not_ended(row)
     kind = OrderKind.ERASE if previous == Deletion.State.ABORTED else OrderKind.CONFIRM
     add_order(row, kind, actor=actor, reason=deletion.reason, is_automatic=is_automatic)
     if deletion.exports_destroyed and deletion.key_id is not None:

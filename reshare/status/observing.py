@@ -1,7 +1,6 @@
 """The situations of stored reshares. This reads the database alone, so `web` can call it."""
 
-from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 
 from django.db.models import QuerySet
@@ -13,26 +12,38 @@ from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, PROMISED, STORED
 from mpc.identity import decode_keygen_id, encode_keygen_id
 from reshare.engine.alarms import Alarm
 from reshare.evidence.counting import attempt_of
-from reshare.history.selectors import Account, account_of, accounts_of
+from reshare.history.selectors import Account, account_of, accounts_of, destroyed_new_shares
 from reshare.ledger.absent_holders import Absences, absences_of
 from reshare.models import Reshare, SharingOrder
 from reshare.orders import rescue
 from reshare.orders.decisions import CHOICES, equivocating_parties, suspended
 from reshare.orders.waiting import brake_on
-from reshare.possession.old_quorum import OldQuorum
+from reshare.possession.old_quorum import unknown_old_quorum
 from reshare.possession.selectors import open_holders, open_old_quorum, vote_deadline
-from reshare.possession.status import Loss
+from reshare.possession.status import Loss, ShareHolder
+from reshare.possession.topics import new_topic
+from reshare.possession.unanswered import overdue_answers
 from reshare.proofs.conduct import OldShare
-from reshare.status.phases import Action
-from reshare.status.situation import FileDelivery, Observation, Situation, situation
+from reshare.status.observation import (
+    FileDelivery,
+    NewShares,
+    Observation,
+    OldShares,
+    OwnPart,
+    Reach,
+    Votes,
+)
+from reshare.status.phases import Action, Phase
+from reshare.status.situation import ENDS, Situation, situation
+from vertex.error_codes import ErrorCode
 
 State = Reshare.State
+_UNFINISHED = (*Reshare.OPEN, State.COMPLETE)
 
 
 def situation_of(row: Reshare, account: Account | None = None) -> Situation:
     """Return where a reshare stands, with all actions that can succeed."""
-    seen = _observe(account or account_of(row))
-    return situation(replace(seen, accepted={*seen.accepted, *_accepted_orders(row)}))
+    return situation(_observe(account or account_of(row), _accepted_orders(row)))
 
 
 def situations_of(reshares: QuerySet[Reshare]) -> dict[Reshare, Situation]:
@@ -40,6 +51,23 @@ def situations_of(reshares: QuerySet[Reshare]) -> dict[Reshare, Situation]:
     rows = reshares.select_related("identity", "old_share", "new_share")
     rows = rows.defer("hellos", "old_share__sealed_share", "new_share__sealed_share")
     return {account.reshare: situation(_observe(account)) for account in accounts_of(list(rows))}
+
+
+def phases_of(rows: Sequence[Reshare]) -> dict[Reshare, Phase]:
+    """Return the phase of each reshare. Those that have simply ended need no query."""
+    ended = {
+        row: ENDS[row.state]
+        for row in rows
+        if row.state in ENDS and not (row.awaits_agreement or row.lost_at or _is_cancelled(row))
+    }
+    others = situations_of(Reshare.objects.filter(id__in=[row.id for row in rows if row not in ended]))
+    return ended | {row: found.phase for row, found in others.items()}
+
+
+def _is_cancelled(row: Reshare) -> bool:
+    """Return whether somebody has cancelled a reshare's request at this vertex."""
+    error = row.session.error if row.state == State.FAILED and row.session is not None else None
+    return error is not None and error.get("err_code") == ErrorCode.CANCELLED
 
 
 def _accepted_orders(row: Reshare) -> Iterator[Action]:
@@ -52,34 +80,62 @@ def _accepted_orders(row: Reshare) -> Iterator[Action]:
         yield Action.RESCUE
 
 
-def _observe(account: Account) -> Observation:
+def _observe(account: Account, orders: Iterable[Action] = ()) -> Observation:
+    """`orders` are the accepted actions other than confirming and rejecting."""
     row, me = account.reshare, encode_keygen_id(bytes(account.reshare.identity.public))
-
-    def signers(kind: str) -> list[str]:
-        return [party.keygen_id for party in account.old_holders if kind in party.received]
-
-    seen = Observation(
+    is_open, is_silent = row.state in Reshare.OPEN, Alarm.HOLDER_SILENT in row.alarms
+    old = open_old_quorum(row) if is_open or is_silent else unknown_old_quorum(row)
+    votes = _votes(account, old.losses if is_open else ())
+    may_vote = is_open and row.state != State.COMMITTED and me in votes.undecided
+    old_shares = OldShares(
+        is_short=is_open and old.is_short,
+        holds_abort=is_open and old.holds_abort,
+        awaited=old.awaited if may_vote or (row.state == State.ABORTED and is_silent) else (),
+    )
+    return Observation(
         state=row.state,
         since=_since(account),
         me=me,
-        old=[party.keygen_id for party in account.old_holders],
-        required=row.deletions_required or 0,
-        new_threshold=row.new_threshold,
-        unstored=account.unstored,
-        has_failed=_has_failed(account),
-        confirmed=signers(CONFIRMED),
-        against=signers(ABORTED),
-        erased=[party for party in signers(DELETED) if party not in _disputed(account)],
+        is_cancelled=_is_cancelled(row),
+        is_disputed=is_open and (suspended(row) or _has_unaccepted_conflict(row)),
         awaits_agreement=row.awaits_agreement,
         is_written_off=row.lost_at is not None,
-        keeps_old_share=row.old_share is not None and row.old_share.state in KeyShare.SIGNING,
+        votes=votes,
+        new_shares=_new_shares(account),
+        old_shares=old_shares,
+        reach=_reach(row),
+        own=_own_part(row, orders, old_shares, may_vote=may_vote),
     )
-    if row.state == State.ABORTED and Alarm.HOLDER_SILENT in row.alarms:
-        return replace(seen, awaited=open_old_quorum(row).awaited)
-    if row.state not in (*Reshare.OPEN, State.COMPLETE):
-        return seen
-    seen = _with_absences(_with_own_deletion(seen, row), absences_of(row))
-    return _with_evidence(seen, row, open_old_quorum(row)) if row.state in Reshare.OPEN else seen
+
+
+def _votes(account: Account, losses: Iterable[ShareHolder]) -> Votes:
+    def signers(kind: str) -> list[str]:
+        return [party.keygen_id for party in account.old_holders if kind in party.received]
+
+    disputed = [party.keygen_id for party in account.old_holders if party.old_share == OldShare.DISPUTED]
+    return Votes(
+        old=[party.keygen_id for party in account.old_holders],
+        required=account.reshare.deletions_required or 0,
+        confirmed=signers(CONFIRMED),
+        against=signers(ABORTED),
+        erased=[party for party in signers(DELETED) if party not in disputed],
+        recorded_lost=[holder.keygen_id for holder in losses if holder.loss == Loss.RECORDED],
+    )
+
+
+def _new_shares(account: Account) -> NewShares:
+    row = account.reshare
+    destroyed = destroyed_new_shares(account)
+    return NewShares(
+        threshold=row.new_threshold,
+        holders=open_holders(row),
+        unstored=account.unstored,
+        has_failed=_has_failed(account),
+        unanswered=list(overdue_answers(new_topic(row)))
+        if row.state == State.VOTING and row.digest is not None
+        else [],
+        parked=[party for party in account.stored if party not in destroyed] if row.state == State.ABORTED else [],
+    )
 
 
 def _has_failed(account: Account) -> bool:
@@ -89,57 +145,50 @@ def _has_failed(account: Account) -> bool:
     return account.reshare.run == Reshare.Run.FAILED and not account.stored
 
 
-def _disputed(account: Account) -> Sequence[str]:
-    return [party.keygen_id for party in account.old_holders if party.old_share == OldShare.DISPUTED]
-
-
 def _since(account: Account) -> datetime | None:
-    """Return when the reshare reached its state. The vote begins when the last new share is stored."""
+    """Return when the reshare reached its state.
+
+    The vote begins when the last new share is stored, and the erasure with the last confirmation that it needs.
+    """
     row = account.reshare
     stored = [party.received[STORED] for party in account.participants if STORED in party.received]
     voting = max(stored) if stored and not account.unstored else None
-    return row.completed_at or row.committed_at or voting or row.began_at or row.created_at
+    confirmed = sorted(party.received[CONFIRMED] for party in account.old_holders if CONFIRMED in party.received)
+    required = row.deletions_required or 0
+    erasing = confirmed[required - 1] if 0 < required <= len(confirmed) else row.committed_at
+    return row.completed_at or erasing or voting or row.began_at or row.created_at
 
 
-def _with_own_deletion(seen: Observation, row: Reshare) -> Observation:
-    deletion = Deletion.objects.filter(attempt=row.attempt, party=row.identity.public).defer("statement").first()
-    if deletion is None or deletion.erased_at is not None:
-        return seen
-    accepted = {Action.CONFIRM: deletion.may_be_confirmed, Action.REJECT: deletion.may_be_rejected}
-    return replace(
-        seen,
-        accepted=[action for action in accepted if accepted[action]],
-        held=deletion.held,
-        has_waiting_confirmation=deletion.has_waiting_confirmation,
+def _own_part(row: Reshare, orders: Iterable[Action], old_shares: OldShares, *, may_vote: bool) -> OwnPart:
+    own = Deletion.objects.filter(attempt=row.attempt, party=row.identity.public, erased_at=None).defer("statement")
+    deletion = own.first() if row.state in _UNFINISHED else None
+    accepted = set(orders)
+    if deletion is not None and deletion.may_be_confirmed:
+        accepted.add(Action.CONFIRM)
+    if deletion is not None and deletion.may_be_rejected:
+        accepted.add(Action.REJECT)
+    may_abort = may_vote and not old_shares.holds_abort and not old_shares.awaited
+    return OwnPart(
+        accepted=accepted,
+        held=Deletion.Held(deletion.held) if deletion is not None and deletion.held else None,
+        has_waiting_confirmation=deletion is not None and deletion.has_waiting_confirmation,
+        has_waiting_rejection=may_vote and deletion is not None and deletion.decision == "rejected",
+        brake=brake_on(row) if may_vote else None,
+        deadline=vote_deadline(row) if may_abort else None,
+        is_outbid=may_vote and _is_outbid(row),
+        keeps_old_share=row.old_share is not None and row.old_share.state in KeyShare.SIGNING,
     )
 
 
-def _with_absences(seen: Observation, absences: Absences) -> Observation:
+def _reach(row: Reshare) -> Reach:
+    absences = absences_of(row) if row.state in _UNFINISHED else Absences([])
     untold, delivery = [holder for holder in absences.holders if not holder.is_told], None
-    if absences.delivery is not None and not seen.is_written_off:
+    if absences.delivery is not None and row.lost_at is None:
         recipients = absences.delivery.recipients
         has_peers = any(holder.is_peer and holder.party in recipients for holder in untold)
         ids = list(map(encode_keygen_id, recipients))
         delivery = FileDelivery(absences.delivery.purpose, ids, absences.delivery.is_blocking, has_peers)
-    return replace(seen, untold=[holder.keygen_id for holder in untold], delivery=delivery, can_ask=absences.can_ask)
-
-
-def _with_evidence(seen: Observation, row: Reshare, old: OldQuorum) -> Observation:
-    holders = open_holders(row)
-    may_vote = row.state != State.COMMITTED and seen.me in seen.undecided
-    may_abort = may_vote and not old.holds_abort and not old.awaited
-    return replace(
-        seen,
-        holders=holders,
-        recorded_lost=[holder.keygen_id for holder in old.losses if holder.loss == Loss.RECORDED],
-        brake=brake_on(row) if may_vote else None,
-        deadline=vote_deadline(row) if may_abort else None,
-        is_outbid=may_vote and _is_outbid(row),
-        is_disputed=suspended(row) or _has_unaccepted_conflict(row),
-        is_short=old.is_short,
-        holds_abort=old.holds_abort,
-        awaited=old.awaited if may_vote else (),
-    )
+    return Reach(untold=[holder.keygen_id for holder in untold], delivery=delivery, can_ask=absences.can_ask)
 
 
 def _is_outbid(row: Reshare) -> bool:

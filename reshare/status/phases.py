@@ -1,6 +1,6 @@
 """The phases of a reshare, the actions of operators and their effects, with the words for each.
 
-Pages, notifications, the API and the client all use these words. The blanks are filled in by `Situation.blanks`.
+Pages, notifications, the API and the client all use these words. The blanks are filled in by `sentences.blanks_of`.
 """
 
 from enum import StrEnum
@@ -38,6 +38,7 @@ class Phase(StrEnum):
     ABORTED = "aborted"
     SUPERSEDED = "superseded"
     FAILED = "failed"
+    CANCELLED = "cancelled"
 
 
 class PhaseWords(NamedTuple):
@@ -172,34 +173,13 @@ PHASES = {
     Phase.FINISHED: PhaseWords(
         "finished", "good", "The new shares can sign, and there is an erasure receipt for every old share."
     ),
-    Phase.ABORTED: PhaseWords(
-        "aborted", "bad", "This reshare was aborted. New shares are set aside until their holders destroy them."
-    ),
+    Phase.ABORTED: PhaseWords("aborted", "bad", "This reshare was aborted."),
     Phase.SUPERSEDED: PhaseWords(
         "superseded", "gone", "Another reshare of this key is complete, so the new shares of this one are discarded."
     ),
     Phase.FAILED: PhaseWords("failed", "bad", "This reshare failed before any share was dealt."),
+    Phase.CANCELLED: PhaseWords("cancelled", "gone", "This request was cancelled before any share was dealt."),
 }
-UNTOUCHED = "Nothing has been erased here."
-# By `reshare.ledger.absent_holders.Purpose`.
-DELIVERIES = {
-    "vote": "Carry this key's file of receipts to {recipients}, so that the operators there can confirm or reject. "
-    "Add their answer here.",
-    "erase": "Carry this key's file of receipts to {recipients}, so that the old share there is erased. Add their "
-    "answer here.",
-    "warn": "If you have sent receipts to {recipients}, carry this key's file of receipts there now, so that no old "
-    "share is erased without knowing of the loss.",
-    "report": "Carry this key's file of receipts to {recipients}, so that the others learn what this vertex has done.",
-    "fetch": "This vertex has no news from the reshare's room. Carry this key's file of receipts to {recipients}, and "
-    "add their answer here.",
-    "remind": "If the vertex of {recipients} is running, it may have lost the reshare's room in a restore. Then carry "
-    "this key's file of receipts there, and add their answer here.",
-}
-KEEPS_PARKED = "This vertex keeps its new share until {awaited} has proved the old one. Call the operators there."
-RECORDED = "If {recorded} is not lost after all, choose “Record as found” on the Old shares page."
-UNTOLD = "Not told yet: {untold}."
-BY_LETTER = "A peer is told by itself once it is online."
-ABORTS_AT = "This vertex waits until {deadline}, and then votes to abort."
 
 
 class Action(StrEnum):

@@ -1,5 +1,6 @@
 """Tests of the list of reshares."""
 
+import re
 from copy import copy
 from secrets import token_bytes
 from uuid import uuid4
@@ -11,10 +12,13 @@ from django.utils import timezone
 from django.utils.html import strip_tags
 
 from audit.models import Deletion
+from audit.services import OperatorAnswer, reject
 from console.pages import changes
 from console.pages.plans import progress_url
 from console.pages.policy_pages import page_url
-from keys.models import KeyShare, Operator, ProtocolSession
+from keys.models import KeyShare, Operator, ProtocolSession, Receipt
+from keys.receipts.signed import DELETED, issue
+from keys.shares.identities import identity_open
 from peers.letters.plan_kinds import End
 from peers.models import Plan
 from reshare.engine.deletions import open_row
@@ -29,11 +33,13 @@ from tests.reshare.attempts import Attempt, old_quorum
 __all__ = ["operator", "scene"]
 pytestmark = pytest.mark.long
 LIST, QUORUM = "/console/changes/", "with the quorum 2 of a (this vertex), b, c."
+ONLY_C = "The new shares can sign. Waiting for c to erase the old share."
 
 
 def listed(client, **query):
     lines = client.get(LIST, query).context["lines"]
-    return [strip_tags(f"{line.heading} [{line.state}] {line.missing}").strip() for line in lines]
+    texts = (strip_tags(f"{line.heading} [{line.state}] {line.missing}").strip() for line in lines)
+    return [re.sub(" since .* UTC", "", text) for text in texts]
 
 
 def urls(client, **query):
@@ -45,14 +51,29 @@ def reshare(key, state="complete", params=None, **fields):
     share, now = key.share, timezone.now()
     place = {"room": str(uuid4()), "deadline": now, "params": params or {}}
     session = ProtocolSession.objects.create(kind="reshare", share=share, **place)
-    attempt = {"rid": token_bytes(32), "gid": share.gid, "k": 1, "public_key": share.public_key, "began_at": now}
+    attempt = {
+        "rid": token_bytes(32),
+        "gid": share.gid,
+        "k": 1,
+        "digest": bytes(32),
+        "public_key": share.public_key,
+        "began_at": now,
+    }
     quorums = {"old_parties": share.parties, "new_parties": share.parties, "old_threshold": 2, "new_threshold": 2}
     own = {"user": share.user, "identity": share.identity, "old_share": share, "session": session, "role": "existing"}
     row = Reshare.objects.create(**attempt | quorums | own | fields, scheme="ecdsa", state=state, deletions_required=2)
     for party in share.parties:
         open_row(row, bytes.fromhex(party), None)
-    Deletion.objects.exclude(party=key.parties["c"].public).update(state="erased", erased_at=now)
+    erase_all_but_c(key, row)
     return row
+
+
+def erase_all_but_c(key, row):
+    Deletion.objects.exclude(party=key.parties["c"].public).update(state="erased", erased_at=timezone.now())
+    for party in (identity_open(key.share.identity), key.parties["b"]) if row.state == "complete" else ():
+        about = {"kind": DELETED, "subject": row.rid, "gid": row.gid}
+        encoded = issue(party, **about, k=1, digest=bytes(32))
+        Receipt.objects.create(**about, fingerprint=token_bytes(32), party=party.public, encoded=encoded)
 
 
 @pytest.mark.parametrize("in_rooms", [False, True])
@@ -70,7 +91,7 @@ def test_move_has_one_line_and_is_done_only_after_the_last_erasure(operator, sce
         plan.delete()
     [line] = listed(operator)
     assert line.startswith("Reshare of the key “Treasury”: c leaves")
-    assert line.endswith("[old shares remain] Missing: the deletion of old shares at c.")
+    assert line.endswith(f"[old shares remain] {ONLY_C}")
     Deletion.objects.update(state="erased", erased_at=timezone.now())
     Reshare.objects.filter(state="complete").update(state="clean")
     assert [each.endswith("[done]") for each in listed(operator, q="treas")] == [True]
@@ -95,7 +116,7 @@ def test_refresh_stands_for_its_attempts_but_not_for_a_reshare_in_a_room(operato
     refresh = f"Refresh of the key “Treasury” {QUORUM}"
     lines = [
         "Reshare of the key “Treasury”: c leaves. [waiting] Missing: the other holders must join the room.",
-        f"{refresh} [old shares remain] Missing: the deletion of the old share at c.",
+        f"{refresh} [old shares remain] {ONLY_C}",
     ]
     assert listed(operator) == lines
     plan.delete()
@@ -202,3 +223,13 @@ def test_growth_of_all_four_tables_leaves_few_rows_to_read(operator, scene):
 def test_company_finds_its_moves(operator, scene):
     scene.waiting("move", "initiator")
     assert urls(operator, q="D") == urls(operator, kind="move") != []
+
+
+def test_search_finds_the_reasons_of_requests_and_decisions(operator, scene):
+    asked = scene.asked(scene.content("refresh", "abc", "abc", [scene.key()], reason="Laptop stolen"))
+    decided = scene.asked(scene.content("move", "abc", "abd", [scene.key()]))
+    reject(kind="move", subject=str(decided.id), answer=OperatorAnswer("admin", "Contract unsigned"))
+    assert (urls(operator, q="laptop"), urls(operator, q="unsigned")) == (
+        [progress_url(asked)],
+        [progress_url(decided)],
+    )

@@ -135,7 +135,7 @@ def test_move_shows_the_ledger_of_each_key(operator: Client, scene: Scene) -> No
     reshared(first, "clean", dict.fromkeys("abc", "erased"))
     reshared(second, "committed", {"a": "erased", "b": "confirmed", "c": "pending"})
     text = progress_text(operator, plan)
-    assert "the deletion of old shares at b and c." in text
+    assert "Enough holders have confirmed. Waiting for" in text
     assert text.index("wallet 2 committed") < text.index("wallet 1 moved")
     assert "Old shares: erased at a (this vertex); confirmed at b; pending at c" in text
     assert "Old shares: erased at a (this vertex), b and c" in text

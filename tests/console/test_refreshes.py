@@ -5,7 +5,6 @@ from uuid import uuid4
 import pytest
 from django.utils import timezone
 
-from audit.models import Deletion
 from console.pages.policy_pages import page_url
 from keys.models import Policy, ProtocolSession
 from reshare.engine.deletions import open_row
@@ -13,6 +12,7 @@ from reshare.models import Reshare
 from tests.audit.console import client_of
 from tests.console.at_a import decision_page, error_at, filled, operator, progress_text
 from tests.console.pages import visible
+from tests.console.test_changes import erase_all_but_c
 from tests.peers.plans.scene import scene
 from tests.peers.plans.test_inherited_schedule import joining
 from tests.peers.plans.test_schedule import aged, back_up, refuse, started
@@ -26,16 +26,23 @@ def test_refresh_is_done_only_when_all_old_shares_are_erased(operator, scene):
     key, now, room = scene.key(), timezone.now(), str(uuid4())
     share, plan = key.share, scene.asked(scene.content("refresh", "abc", "abc", [key]))
     session = ProtocolSession.objects.create(kind="reshare", share=share, room=room, deadline=now)
-    attempt = {"rid": share.gid, "gid": share.gid, "k": 1, "public_key": share.public_key, "began_at": now}
+    attempt = {
+        "rid": share.gid,
+        "gid": share.gid,
+        "k": 1,
+        "digest": bytes(32),
+        "public_key": share.public_key,
+        "began_at": now,
+    }
     quorums = {"old_parties": share.parties, "old_threshold": 2, "new_threshold": 2, "deletions_required": 2}
     own = {"user": share.user, "identity": share.identity, "old_share": share, "new_share": scene.key().share}
     row = Reshare.objects.create(**attempt | quorums | own, scheme="ecdsa", state="complete", session=session)
     for party in share.parties:
         open_row(row, bytes.fromhex(party), None)
-    Deletion.objects.exclude(party=key.parties["c"].public).update(state="erased", erased_at=now)
+    erase_all_but_c(key, row)
     plan.keys.update(done=True, room=room)
     scene.step(plan)
-    assert "Missing: the deletion of the old share at c." in progress_text(operator, plan)
+    assert "Waiting for c to erase the old share" in progress_text(operator, plan)
     remain = "old shares remain"
     for state, word in {"committed": remain, "complete": remain, "aborted": "aborted", "clean": "done"}.items():
         Reshare.objects.update(state=state)
@@ -43,7 +50,7 @@ def test_refresh_is_done_only_when_all_old_shares_are_erased(operator, scene):
             assert (word in text, "done" in text) == (True, state == "clean")
     Reshare.objects.update(state="complete", lost_at=now)
     for text in (progress_text(operator, plan), visible(operator.get("/console/peers/plan/"))):
-        assert ("old share written off" in text, "Missing" in text) == (True, False)
+        assert ("old share written off" in text, "Waiting" in text) == (True, False)
 
 
 def test_keys_page_says_when_its_refresh_is_due_or_why_it_is_not_made(operator, scene):

@@ -192,6 +192,11 @@ def test_replacement_lists_its_moves_and_the_keys_left_out(operator: Client, sce
     assert "Reshare of 2 keys: c leaves and d joins. Missing: this vertex's request to b, c and d." in text
     assert "Reshare of the key “other quorum”" in text
     assert text.endswith("Keys that are left out has d d already holds a share of this key")
+    assert "Failed or left out 1" in text
+    share_of(scene, name="later")
+    again = operator.post(url, filled(operator.get(url)) | typed, follow=True)
+    assert "first another reshare is already in progress" in visible(again)
+    assert f'href="/console/reshare/move/{Plan.objects.earliest("created_at").id}/change/">another' in again.text
     assert operator.get(url, {"sent": "0" * 64}).status_code == 404
 
 

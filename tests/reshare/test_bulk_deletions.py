@@ -350,3 +350,20 @@ def test_decision_is_kept_as_long_as_the_ledger(pending):
     long_ago = timezone.now() - timedelta(days=999)
     Decision.objects.update(created_at=long_ago, decided_at=long_ago)
     assert retention.delete_expired()["decisions"] == 0
+
+
+def test_open_page_follows_the_other_votes_and_has_its_form_before_the_keys(pending):
+    page = client_of("operator").get(page_for([pending(), pending()])).text
+    for part in ("consequence", "waits"):
+        assert f'id="{part}" data-refresh' in page
+    assert page.index('id="decide"') < page.index('id="covered"')
+
+
+def test_heading_says_when_all_shares_are_erased(pending):
+    url = page_for(deletions := [pending(), pending()])
+    approve(url)
+    bulk_deletions.confirm_next()
+    for deletion in deletions:
+        assert "Finished" not in visible(client_of("viewer").get(url), "h1")
+        deletion_mark(attempt=deletion.attempt, party=bytes(deletion.party), state="erased")
+    assert visible(client_of("viewer").get(url), "h1") == "Finished: this vertex has erased 2 old shares."

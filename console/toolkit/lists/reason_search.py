@@ -41,6 +41,12 @@ def events_with_reason(text: str) -> list[int]:
     return list(Event.objects.filter(WITH_REASON, _with_words(REASON, text)).values_list("seq", flat=True))
 
 
+def requests_with_reason(text: str) -> list[str]:
+    """Return the ids of the plans that were requested or cancelled with these words."""
+    found = Event.objects.filter(WITH_REASON, _with_words(REASON, text)).values_list("action", "subject")
+    return [subject for action, subject in found if action.startswith("plan.")]
+
+
 def decisions_with_reason(text: str) -> list[FoundDecision]:
     """Return the decisions in which the reason of either operator, or of the request, has these words."""
     found = Decision.objects.filter(_with_words(REASONS, text))

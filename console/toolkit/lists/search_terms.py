@@ -8,6 +8,7 @@ Ids are read first and then given to a list's query as values. With subqueries, 
 from collections.abc import Callable
 from functools import cached_property
 from typing import Any
+from uuid import UUID
 
 from django.db.models import Q, QuerySet
 from django.db.models.lookups import In
@@ -56,6 +57,16 @@ class Term:
     def explained_attempts(self) -> list[str]:
         """The `rid` (hex) of each reshare that was decided with this term in a reason."""
         return reason_search.attempts_with_reason(self.text, self.explained_decisions)
+
+    @cached_property
+    def explained_changes(self) -> list[UUID]:
+        """The ids of the plans, moves and reshares that were requested or decided with this term in a reason."""
+        reshares = Reshare.objects.filter(rid__in=list(map(bytes.fromhex, self.explained_attempts)))
+        found = [decision.subject for decision in self.explained_decisions]
+        found += reason_search.requests_with_reason(self.text)
+        refreshes = PlannedKey.objects.filter(room__in=_column(reshares, "session__room"))
+        about_attempts = *_column(reshares), *_column(reshares, "moved__move"), *_column(refreshes, "plan")
+        return [*map(UUID, uuids_in(found)), *about_attempts]
 
     @property
     def has_too_many_keys(self) -> bool:
@@ -147,7 +158,8 @@ _BY_REASON: dict[str, Callable[[Term], Q]] = {
     "audit.Decision": lambda term: Q(pk__in=[decision.id for decision in term.explained_decisions]),
     "audit.Deletion": lambda term: Q(attempt__in=term.explained_attempts),
     "audit.Event": lambda term: Q(seq__in=reason_search.events_with_reason(term.text)),
-    "reshare.Move": lambda term: Q(pk__in=reason_search.subjects_of("move", term.explained_decisions)),
+    "peers.Plan": lambda term: Q(pk__in=term.explained_changes),
+    "reshare.Move": lambda term: Q(pk__in=term.explained_changes),
     "reshare.Reshare": lambda term: Q(rid__in=list(map(bytes.fromhex, term.explained_attempts))),
 }
 

@@ -1,22 +1,23 @@
-"""The progress of a reshare, or of each key of a move, in one line: whose share or deletion is missing."""
+"""The progress of a reshare, or of each key of a move, in one line."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from django.db.models import Case, Q, Value, When
+from django.db.models import Case, Q, QuerySet, Value, When
 from django.urls import reverse
-from django.utils.html import format_html, format_html_join
+from django.utils.html import format_html_join
 
 from audit.models import Deletion
 from audit.names import names_of
 from console.toolkit.lists.deletion_filters import remaining
 from console.toolkit.wording.labels import Text, badge, joined
-from console.toolkit.wording.parties import is_verified, parties_text, vertex_labels
+from console.toolkit.wording.parties import is_verified, keygen_ids, vertex_labels
+from console.toolkit.wording.situations import SituationTexts, counted_waits
 from console.toolkit.wording.vertices import Vertices
-from reshare.history.selectors import account_of
 from reshare.models import Move, Reshare
 from reshare.services.move_keys import UNSIGNED
+from reshare.status.observing import situations_of
 
 _TONES = {"moved": "good", "refused": "bad", "moving": "busy", "stored": "busy", "committed": "busy"}
 _LOST, _UNPROVEN, _HELD = "lost", "may still exist", "held"
@@ -29,22 +30,22 @@ _LEDGER = (
     _LOST,
     _UNPROVEN,
 )
+_BEGUN = (*Reshare.OPEN, Reshare.State.COMPLETE)
 _LOOKED_INTO = 10  # open reshares whose receipts a page reads
 
 
-def _unstored(row: Reshare) -> list[str]:
-    return account_of(row).unstored if row.state in (Reshare.State.RUNNING, Reshare.State.VOTING) else []
-
-
-def missing_in_reshare(row: Reshare) -> Text:
-    """Return a sentence about whose new share or deletion one reshare waits for, or empty text."""
-    if row.state not in (*Reshare.OPEN, Reshare.State.COMPLETE) or row.lost_at is not None:
+def wait_of(row: Reshare) -> Text:
+    """Return the sentence about whom an unfinished reshare waits for, or empty text."""
+    if row.state not in _BEGUN or row.lost_at is not None:
         return ""
-    left = Deletion.objects.filter(attempt=row.attempt).exclude(state=Deletion.State.ERASED)
-    what, parties = "the new share of", _unstored(row)
-    if not parties:
-        what, parties = "the deletion of the old share at", list(left.values_list("keygen_id", flat=True))
-    return format_html("Missing: {} {}.", what, parties_text(parties, names_of(parties))) if parties else ""
+    rows = Reshare.objects.filter(id=row.id)
+    return _headlines(rows, names_of(keygen_ids([*row.old_parties, *row.new_parties])))
+
+
+def _headlines(reshares: QuerySet[Reshare], names: Mapping[str, str]) -> Text:
+    """Return each different headline of these reshares once."""
+    waits = counted_waits([SituationTexts(situation, names) for situation in situations_of(reshares).values()])
+    return format_html_join(" ", "{}", ((texts.headline,) for texts, _ in waits))
 
 
 class MovedKeys:
@@ -101,26 +102,24 @@ class MovedKeys:
             "reason": key["reason"],
         }
 
-    def missing(self, absent: Iterable[str | None] = ()) -> list[Text]:
-        """Return whose new shares and deletions are missing. Nobody waits for the `absent` vertices."""
-        moving = [row for key in self._keys if key["stage"] in ("moving", "stored") if (row := self._of(key))]
-        unstored = {row.attempt: _unstored(row) for row in moving[:_LOOKED_INTO]}
+    def waits(self, absent: Iterable[str | None] = ()) -> Text:
+        """Return the sentences about whom the first unfinished keys wait for. Nobody waits for `absent` to erase."""
         away = set(absent)
-        undeleted = {
-            party
-            for key in self._keys
-            if key["stage"] in ("stored", "committed", "moved") and not unstored.get(key["rid"]) and not key["lost"]
-            for party in key["waits_for_parties"]
-            if self.name(party) not in away and not (away and self._signed.get(party) == UNSIGNED)
-        }
-        parts = {
-            "new shares at {}": {party for parties in unstored.values() for party in parties},
-            "the deletion of old shares at {}": undeleted,
-        }
-        return [format_html(words, self._text(parties)) for words, parties in parts.items() if parties]
 
-    def _of(self, key: Mapping[str, Any]) -> Reshare | None:
-        return self._reshares.get(key["rid"])
+        def is_awaited(party: str) -> bool:
+            return self.name(party) not in away and not (away and self._signed.get(party) == UNSIGNED)
+
+        rows = [
+            row
+            for key in self._keys
+            if (row := self._reshares.get(key["rid"])) is not None and row.state in _BEGUN and row.lost_at is None
+            if row.state in Reshare.OPEN or any(map(is_awaited, key["waits_for_parties"]))
+        ]
+        if not (first := sorted(rows, key=lambda row: not row.alarms)[:_LOOKED_INTO]):
+            return ""
+        parties = keygen_ids({party for row in first for party in (*row.old_parties, *row.new_parties)})
+        names = {party: name for party in parties if (name := self.name(party)) is not None}
+        return _headlines(Reshare.objects.filter(id__in=[row.id for row in first]), names)
 
     def _text(self, parties: Iterable[str]) -> Text:
         # A name that a vertex gives itself equals a peer's name with the same letters, so compare the types too.

@@ -9,7 +9,6 @@ from typing import NamedTuple
 from django.utils import timezone
 from django.utils.html import format_html
 
-from audit.models import Holding
 from console.toolkit.wording.labels import Text, badge, bold, counted, joined
 from console.toolkit.wording.new_holders import NewHolderTexts, Proof
 from console.toolkit.wording.old_quorum import OldQuorumTexts
@@ -26,7 +25,7 @@ from console.toolkit.wording.summaries import asker
 from keys.erasures.facts import NO_STATEMENT
 from keys.receipts.signed import DELETED
 from reshare.history.reasons import Reasons
-from reshare.history.selectors import ERASED, Account, Participant
+from reshare.history.selectors import ERASED, Account, Participant, destroyed_new_shares
 from reshare.history.timeline import Step, timeline_of
 from reshare.models import Reshare
 from reshare.proofs.conduct import ErasureCause, OldShare, Vote
@@ -149,11 +148,7 @@ class AccountTexts:
     @cached_property
     def destroyed(self) -> set[str]:
         """The holders that have destroyed the new shares of an aborted or superseded reshare."""
-        row = self.account.reshare
-        if row.state not in (Reshare.State.ABORTED, Reshare.State.SUPERSEDED):
-            return set()
-        parked = Holding.objects.filter(key_id=row.identity_id, gid=row.new_gid, kind=Holding.Kind.PARKED)
-        return {holding.keygen_id for holding in parked.exclude(ended_at=None)}.intersection(self.account.stored)
+        return destroyed_new_shares(self.account)
 
     @property
     def stored(self) -> list[str]:
@@ -162,8 +157,10 @@ class AccountTexts:
 
     def summary(self) -> str:
         """Return the counts in one line."""
-        stored, erased = counted(len(self.stored), "new share"), counted(len(self.account.erased), "old share")
-        return f"{stored} stored, {len(self.account.confirmed)} confirmed, {erased} erased."
+        new, erased = f"{counted(len(self.stored), 'new share')} stored", counted(len(self.account.erased), "old share")
+        if self.destroyed:
+            new = f"{counted(len(self.destroyed), 'new share')} destroyed"
+        return f"{new}, {len(self.account.confirmed)} confirmed, {erased} erased."
 
     def rows(self) -> Iterator[HolderRow]:
         """Yield the old holders by name, and then the vertices that join."""

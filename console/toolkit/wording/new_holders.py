@@ -17,7 +17,8 @@ from reshare.possession.status import Loss, ShareHolder, holders_now, shares_lef
 from reshare.rule.types import HolderStatus
 from reshare.rule.view import permits_vote
 from reshare.status.phases import Phase
-from reshare.status.situation import Situation, time_text
+from reshare.status.sentences import time_text
+from reshare.status.situation import Situation
 
 _COMPLETED = (Reshare.State.COMPLETE, Reshare.State.CLEAN)
 _TONES = {"proved": "good", "unknown": "warn", "lost": "bad"}
@@ -103,7 +104,7 @@ class NewHolderTexts:
             return "proved", "lacks a pair state"
         if holder.status == HolderStatus.PROVED:
             return "proved", ""
-        if not situation.observed.can_ask:
+        if not situation.observed.reach.can_ask:
             return "unknown", "can't be asked from here"
         if holder.is_unresponsive and holder.asked_since is not None:
             silent = "keystore unreadable" if holder.here else "silent"

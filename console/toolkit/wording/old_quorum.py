@@ -61,7 +61,7 @@ class OldQuorumTexts:
     @property
     def unresponsive(self) -> Sequence[ShareHolder]:
         """The old holders whose silence keeps this vertex from voting to abort, or from destroying its new share."""
-        return self.situation.observed.awaited
+        return self.situation.observed.old_shares.awaited
 
     def outlook(self) -> Text:
         """Return whose votes the reshare needs to complete, or that it can't complete. It may be empty."""
@@ -109,7 +109,7 @@ class OldQuorumTexts:
     def _why_unasked(self) -> Text:
         """Return why the silent holders may be unable to answer, although their vertices are running."""
         row, observed = self.account.reshare, self.situation.observed
-        if not observed.can_ask:
+        if not observed.reach.can_ask:
             return "This vertex shares neither the room nor a peer with the other holders, so it can't ask them."
         unreached = absent_parties(row) - set(map(bytes.fromhex, row.reached))
         if outside := [holder.keygen_id for holder in self.unresponsive if holder.party in unreached]:

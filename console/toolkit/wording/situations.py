@@ -12,6 +12,7 @@ from console.toolkit.wording.labels import Text, badge
 from console.toolkit.wording.parties import parties_text
 from keys import clock
 from reshare.status.phases import EFFECTS, Action
+from reshare.status.sentences import advice_of, blanks_of
 from reshare.status.situation import Situation
 
 _NEVER = datetime.max.replace(tzinfo=UTC)
@@ -37,7 +38,7 @@ class SituationTexts:
     @property
     def advice(self) -> Text:
         """The sentences about what operators should know and do. It may be empty."""
-        return format_html_join(" ", "{}", zip(map(self.fill, self.situation.sentences()[1:])))
+        return format_html_join(" ", "{}", zip(map(self.fill, advice_of(self.situation))))
 
     def effect(self, action: Action) -> Text:
         """Return what an action would do now, or empty text if it can't succeed."""
@@ -45,7 +46,7 @@ class SituationTexts:
         return self.fill(EFFECTS[effect]) if effect else ""
 
     def fill(self, sentence: str) -> Text:
-        """Return a sentence with the blanks of `Situation.blanks` filled in."""
+        """Return a sentence with the blanks of `blanks_of` filled in."""
         return format_html(sentence, **self._blanks)
 
     @cached_property
@@ -53,12 +54,12 @@ class SituationTexts:
         def name(parties: Sequence[str], word: str) -> Text:
             return parties_text(parties, self.names, word)
 
-        return self.situation.blanks(name, format_html, clock.now())
+        return blanks_of(self.situation, name, format_html, clock.now())
 
 
 def counted_waits(situations: Sequence[SituationTexts]) -> list[tuple[SituationTexts, int]]:
     """Return the most urgent of the keys that wait in the same phase for the same companies, and their number."""
     groups = defaultdict[object, list[SituationTexts]](list)
-    for texts in sorted(situations, key=lambda texts: texts.situation.observed.deadline or _NEVER):
+    for texts in sorted(situations, key=lambda texts: texts.situation.observed.own.deadline or _NEVER):
         groups[texts.situation.phase, texts.fill("{who}")].append(texts)
     return [(group[0], len(group)) for group in groups.values()]

@@ -211,3 +211,14 @@ def test_key_page_names_the_holder_whose_present_share_is_missing(sites):
     assert "has lost 1 vertex" in visible(client.get("/console/"))
     event = Event.objects.get(action="holder.share_missing")
     assert plain(sentence(event, names_for([event]))) == f"d reported that its share of {share.title} is missing"
+
+
+def test_cancelled_request_is_not_called_failed(sites):
+    sites.generate("ab")
+    parties = [sites.at("b"), sites.at("a")]
+    row = existing_request(**request_fields(sites.vertex, parties[1], sites.vertex.room(2)), **new_quorum(parties, 2))
+    client = sites.console("a")
+    client.post(reverse("admin:keys_protocolsession_change", args=[row.session_id]), {"change": "cancel"})
+    for address in (reshare_url(row), "/console/changes/", "/console/reshare/reshare/"):
+        text = visible(client.get(address)).partition("Newest first")[2] or visible(client.get(address))
+        assert ("cancelled" in text, "failed" in text, "executor_result" in text) == (True, False, False), address

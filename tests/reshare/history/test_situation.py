@@ -1,17 +1,29 @@
 """The table of phases and effects. The key is 2 of a, b and c, where c leaves and d joins. This party is a."""
 
 import re
-from dataclasses import replace
+from dataclasses import fields, replace
 from datetime import UTC, datetime, timedelta
 
 import pytest
 
 from keys.names import plain_names
 from mpc.identity import encode_keygen_id
+from reshare.ledger.absent_holders import Purpose
 from reshare.possession.status import Loss, ShareHolder
+from reshare.possession.unanswered import UnansweredChallenge
 from reshare.rule.types import HolderStatus
-from reshare.status.phases import EFFECTS, PHASES, UNTOUCHED, Action, Effect, Phase
-from reshare.status.situation import FileDelivery, Observation, situation
+from reshare.status.observation import (
+    FileDelivery,
+    NewShares,
+    Observation,
+    OldShares,
+    OwnPart,
+    Reach,
+    Votes,
+)
+from reshare.status.phases import EFFECTS, PHASES, Action, Effect, Phase
+from reshare.status.sentences import UNTOUCHED, plain_words
+from reshare.status.situation import situation
 
 NOW = datetime(2027, 1, 4, 18, 30, tzinfo=UTC)
 IDS = {name: encode_keygen_id(name.encode() * 32) for name in "abcd"}
@@ -38,15 +50,35 @@ def seen(state="voting", *, b="proved", d="proved", **changes):
         )
         return replace(proved, **STATUSES[status])
 
-    usual = {"me": IDS["a"], "old": ids("abc"), "required": 2, "new_threshold": 2, "keeps_old_share": True}
-    usual |= {"holders": [holder("a", "proved"), holder("b", b), holder("d", d)], "accepted": list(Action)}
-    parties = {name: ids(changes[name]) for name in changes.keys() & LISTS}
-    return Observation(state=state, since=NOW - timedelta(days=1), **usual | changes | parties)
+    facts = USUAL | {"holders": [holder("a", "proved"), holder("b", b), holder("d", d)], "state": state} | changes
+    facts |= {name: ids(facts[name]) for name in LISTS}
+
+    def filled(kind):
+        return kind(**{each.name: facts.pop(each.name) for each in fields(kind)})
+
+    parts = {"votes": Votes, "new_shares": NewShares, "old_shares": OldShares, "reach": Reach, "own": OwnPart}
+    groups = {name: filled(kind) for name, kind in parts.items()}
+    return Observation(**groups, **facts)
 
 
-LISTS = {"confirmed", "against", "erased", "unstored", "recorded_lost", "untold"}
+LISTS = {"old", "confirmed", "against", "erased", "unstored", "recorded_lost", "untold", "parked"}
+FLAGS = {"has_failed", "is_short", "holds_abort", "is_outbid", "is_disputed", "awaits_agreement", "is_written_off"}
+USUAL = {
+    **dict.fromkeys((*LISTS, "awaited", "unanswered"), ()),
+    **dict.fromkeys((*FLAGS, "is_cancelled", "has_waiting_confirmation", "has_waiting_rejection"), False),
+    **dict.fromkeys(("delivery", "held", "brake", "deadline")),
+    "me": IDS["a"],
+    "old": "abc",
+    "required": 2,
+    "threshold": 2,
+    "since": NOW - timedelta(days=1),
+    "keeps_old_share": True,
+    "can_ask": True,
+    "accepted": list(Action),
+}
 CONFIRMED_HERE = {"has_waiting_confirmation": True, "held": "confirmation"}
-TO_C = FileDelivery("vote", ids("c"), is_blocking=True)
+TO_C = FileDelivery(Purpose.VOTE, ids("c"), is_blocking=True, has_peers=False)
+ASKED_BY_C = {"unanswered": [UnansweredChallenge(IDS["c"], IDS["d"], NOW - timedelta(minutes=6))]}
 # An example of each phase, whom it waits for, and a part of its headline.
 PHASE_CASES = [
     (Phase.GATHERING, seen("waiting"), "", "to join the room since 3 Jan, 18:30 UTC"),
@@ -59,6 +91,9 @@ PHASE_CASES = [
     (Phase.VOTING, seen(confirmed="a", against="b", d="waived"), "c", "Waiting for c to confirm."),
     (Phase.CHECKING, seen(d="aged", **CONFIRMED_HERE), "d", "has checked the new shares"),
     (Phase.HOLDER_SILENT, seen(d="silent", **CONFIRMED_HERE), "d", "Waiting for d, silent since 18:24 UTC."),
+    (Phase.HOLDER_SILENT, seen(**ASKED_BY_C), "d", "Waiting for d, silent since 18:24 UTC."),
+    (Phase.VOTING, seen(confirmed="c", **ASKED_BY_C), "ab", "Waiting for a or b to confirm."),
+    (Phase.VOTING, seen(d="waived", **ASKED_BY_C), "abc", "to confirm."),
     (Phase.CANNOT_ASK, seen(d="silent", can_ask=False), "d", "can't ask d"),
     (Phase.AWAITING_FILE, seen(against="b", untold="c", delivery=TO_C), "c", "reaches c"),
     (Phase.AWAITING_FILE, seen(confirmed="a", delivery=TO_C._replace(recipients=ids("bc"))), "bc", "reaches b or c"),
@@ -70,7 +105,12 @@ PHASE_CASES = [
     (Phase.PAUSED, seen(brake="paused", **CONFIRMED_HERE), "a", "paused"),
     (Phase.OUTBID, seen(is_outbid=True, **CONFIRMED_HERE), "", "can no longer vote"),
     (Phase.CHECKING_OLD, seen(held="rejection"), "", "has checked the old shares"),
-    (Phase.OLD_HOLDER_SILENT, seen(awaited=seen(b="silent").holders[1:2]), "b", "once b has proved the old share"),
+    (
+        Phase.OLD_HOLDER_SILENT,
+        seen(awaited=seen(b="silent").new_shares.holders[1:2]),
+        "b",
+        "once b has proved the old share",
+    ),
     (Phase.REJECTION_HELD, seen(held="rejection", holds_abort=True), "", "doesn't vote to abort"),
     (Phase.DEADLOCKED, seen(against="a", recorded_lost="b"), "b", "can't complete without b"),
     (Phase.DISPUTED, seen("committed", is_disputed=True), "", "Receipts may be forged"),
@@ -80,11 +120,12 @@ PHASE_CASES = [
     (Phase.ERASURE_HELD, seen("committed", b="lost", d="silent"), "bd", "erasing waits for b and d"),
     (Phase.ERASURE_HELD, seen("committed", b="aged", d="aged", held="erasure"), "bd", "erasing waits for b and d"),
     (Phase.COMPLETE, seen("complete", erased="ab"), "c", "Waiting for c to erase"),
-    (Phase.WRITTEN_OFF, seen("complete", is_written_off=True), "", "recorded as lost"),
+    (Phase.WRITTEN_OFF, seen("complete", is_written_off=True), "", "written off as lost"),
     (Phase.FINISHED, seen("clean"), "", "can sign"),
     (Phase.ABORTED, seen("aborted"), "", "was aborted"),
     (Phase.SUPERSEDED, seen("superseded"), "", "Another reshare"),
     (Phase.FAILED, seen("failed"), "", "failed"),
+    (Phase.CANCELLED, seen("failed", is_cancelled=True), "", "was cancelled"),
 ]
 # What confirming and rejecting do.
 EFFECT_CASES = {
@@ -113,7 +154,7 @@ EFFECT_CASES = {
 
 
 def words(observation):
-    return situation(observation).plain(lambda parties, word: plain_names(parties, NAMES, word), NOW)
+    return plain_words(situation(observation), lambda parties, word: plain_names(parties, NAMES, word), NOW)
 
 
 @pytest.mark.parametrize(("phase", "observation", "waits_for", "text"), PHASE_CASES, ids=[c[0] for c in PHASE_CASES])
@@ -169,5 +210,9 @@ def test_waiver_is_not_offered_if_the_reshare_cannot_complete():
     ],
 )
 def test_page_says_how_to_take_back_a_recorded_loss_that_holds_the_reshare(observed, named):
-    words = situation(observed).plain(lambda parties, word: " ".join(NAMES[party] for party in parties), NOW)
+    words = plain_words(situation(observed), lambda parties, word: " ".join(NAMES[party] for party in parties), NOW)
     assert re.findall(r"If (\w+) is not lost after all, choose “Record as found”", words.advice) == [*(named or "")]
+
+
+def test_outbid_holder_does_not_wait_for_its_own_confirmation():
+    assert IDS["a"] not in situation(seen(is_outbid=True, confirmed="b", against="c")).waits_for

@@ -28,6 +28,10 @@ def age_here(by=timedelta(minutes=3)):
     """Make the present vertex's evidence older. The time inside a signed challenge stays, so its answer is fresh."""
     for model, fields in _TIMES.items():
         model.objects.update(**{field: F(field) - by for field in fields})
+    for challenge in ProofChallenge.objects.exclude(unanswered={}):
+        times = challenge.unanswered.items()
+        challenge.unanswered = {holder: (datetime.fromisoformat(time) - by).isoformat() for holder, time in times}
+        challenge.save(update_fields=["unanswered"])
     for row in Reshare.objects.filter(~Q(waivers={}) | Q(override__isnull=False)):
         for decided in (*row.waivers.values(), *filter(None, [row.override])):
             decided["at"] = (datetime.fromisoformat(decided["at"]) - by).isoformat()

@@ -258,4 +258,4 @@ def test_page_offers_only_the_rescue_if_the_change_needs_a_dead_holder(sites, ro
 def test_page_shows_which_new_shares_are_destroyed(sites, rows):
     sites.vote(rows, "ab", abort)
     page = sites.console("a").get(reshare_url(row_at(sites, rows, "a")))
-    assert (page.text.count(">destroyed<"), "New shares stored0 of 3" in plain(page.text)) == (3, True)
+    assert (page.text.count(">destroyed<"), "New shares destroyed3 of 3" in plain(page.text)) == (3, True)

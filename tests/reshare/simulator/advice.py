@@ -84,7 +84,7 @@ def _follow_page(world, **where):
     if situation.is_held:
         operators.look(world, **where)  # that asks for proofs, which may end the hold
         situation = _situation(world, **where)
-    if (delivery := situation.observed.delivery) is not None:
+    if (delivery := situation.observed.reach.delivery) is not None:
         for name in _vertices(truth, delivery.recipients):
             operators.carry_file(world, to=name, **where)
         situation = _situation(world, **where)
@@ -100,7 +100,7 @@ def _follow_page(world, **where):
             operators.record(world, at=where["at"], holder=party, what="vertex_found")
         return
     if situation.phase in _ADVISE_REJECTION:
-        if Action.REJECT in situation.actions and situation.observed.me not in situation.observed.against:
+        if Action.REJECT in situation.actions and situation.observed.me not in situation.observed.votes.against:
             operators.reject(world, **where)
         return
     for action, decision in _DECISIONS.items():

@@ -11,6 +11,7 @@ from reshare.models import Reshare
 from reshare.selectors import reshare_detail
 from tests.reshare.history.pages import counts, deletion_url, reshare_url
 from tests.reshare.possession.scene import audit_report
+from tests.reshare.simulator.blocking import check_waits
 from tests.reshare.simulator.evidence import is_waived, may_show_proof
 
 _VOTES = {"confirmed": "CONFIRMED", "aborted": "ABORTED"}
@@ -66,6 +67,7 @@ def check_pages(world, row):
     world.reached["look"] += 1
     if (attempt := truth.attempts.get(bytes(row.rid))) is None or truth.has_lies:
         return
+    check_waits(world, row, browser)
     gone = [share for share in truth.generation(attempt.gid) if share.is_destroyed or share.was_absent]
     for page in pages:
         confirmed, against, erased = counts(page)

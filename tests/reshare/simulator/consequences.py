@@ -50,11 +50,13 @@ def read_promise(world, row, action):
         rid=attempt.rid,
         party=bytes(row.identity.public),
         votes=dict(sorted(attempt.votes)),
-        knows_votes=len(seen.confirmed) + len(seen.against) == len(attempt.votes),
-        named=frozenset(map(decode_keygen_id, set(seen.old) - {*seen.untold, *seen.recorded_lost})),
-        waivable=frozenset(holder.keygen_id for holder in seen.holders if holder.is_blocking),
-        silent=frozenset(world.truth.vertex_of(holder.party) for holder in seen.holders if holder.is_unresponsive),
-        awaited=frozenset(world.truth.vertex_of(holder.party) for holder in seen.awaited),
+        knows_votes=len(seen.votes.confirmed) + len(seen.votes.against) == len(attempt.votes),
+        named=frozenset(map(decode_keygen_id, set(seen.votes.old) - {*seen.reach.untold, *seen.votes.recorded_lost})),
+        waivable=frozenset(holder.keygen_id for holder in seen.new_shares.holders if holder.is_blocking),
+        silent=frozenset(
+            world.truth.vertex_of(holder.party) for holder in seen.new_shares.holders if holder.is_unresponsive
+        ),
+        awaited=frozenset(world.truth.vertex_of(holder.party) for holder in seen.old_shares.awaited),
         phase=situation.phase,
     )
 

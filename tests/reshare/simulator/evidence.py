@@ -55,6 +55,7 @@ class Evidence:
 
     posted: dict = field(default_factory=dict)  # when each challenge or report was first posted
     challenged: dict = field(default_factory=lambda: defaultdict(list))  # by vertex and generation, when it asked
+    heard: dict = field(default_factory=dict)  # by reading vertex, asking vertex and time of asking: when it arrived
     proved: dict = field(default_factory=dict)  # by asking vertex, party and gid: the newest answered challenge's time
     responded: dict = field(default_factory=dict)  # by asking and responding vertex, the newest answer that arrived
     vouched: dict = field(default_factory=dict)  # by reading vertex, party and gid: the newest word that it exists
@@ -96,9 +97,14 @@ def _generation_asked(truth, challenge):
 
 
 def see_read(truth, body):
-    """Record a report that has reached the current vertex."""
+    """Record a challenge or report that has reached the current vertex."""
     evidence = truth.evidence
-    if body not in evidence.posted or not isinstance(report := parse(body), messages.Report):
+    if body not in evidence.posted:
+        return
+    if isinstance(report := parse(body), messages.Challenge):
+        evidence.heard.setdefault(
+            (settings.VERTEX_NAME, truth.vertex_of(report.party), evidence.posted[body]), truth.time
+        )
         return
     pair, challenge = (settings.VERTEX_NAME, truth.vertex_of(report.party)), parse(report.challenge)
     if challenge is not None and truth.vertex_of(challenge.party) == settings.VERTEX_NAME:

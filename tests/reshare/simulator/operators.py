@@ -256,7 +256,7 @@ def carry_file(world, *, at, to, key=1, row=0):
 
 def _recipients(truth, row):
     """Return the vertices to which a reshare's page tells operators to carry a file."""
-    delivery = situation_of(row).observed.delivery if row.ended_at is None else None
+    delivery = situation_of(row).observed.reach.delivery if row.ended_at is None else None
     return sorted({truth.vertex_of(decode_keygen_id(x)) for x in delivery.recipients} - {None}) if delivery else []
 
 

@@ -77,3 +77,32 @@ def test_an_error_that_a_worker_only_logs_is_a_violation(private_simulator, monk
     assert (
         signature in private_simulator.play(parse("create_keys holders=ab\nreshare to=ad"), until=signature).violations
     )
+
+
+SILENT_JOINER = """
+    create_keys holders=abc
+    reshare to=abd
+    look at=c
+    go_offline at=d
+    approve at=a what=deletion
+    wait seconds=30
+    look at=b
+    come_back at=d
+    go_offline at=c
+    wait seconds=70
+    approve at=b what=deletion
+    look at=a
+"""
+
+
+@pytest.mark.long
+def test_lists_name_whoever_blocks_at_each_stage(private_simulator):
+    assert private_simulator.play_script(SILENT_JOINER, Ending.NONE).violations == {}
+    assert private_simulator.world.reached.keys() >= {"waiting to confirm", "waiting silent", "waiting to erase"}
+
+
+@pytest.mark.long
+def test_a_list_that_blames_the_voters_for_a_silent_joiner_is_found(private_simulator, monkeypatch):
+    monkeypatch.setattr("reshare.status.observing.overdue_answers", lambda topic: [])
+    violation = "the list waits for the wrong company: it is false that no silent holder blocks the confirmations"
+    assert violation in private_simulator.play_script(SILENT_JOINER, Ending.NONE).violations
