@@ -38,6 +38,9 @@ class PartyDirectory(Protocol):
     def holders(self, parties: Collection[bytes]) -> Mapping[bytes, str | None]:
         """Return the peer's name for each party of a peer, and None for each party of this vertex. Make one query."""
 
+    def last_holders(self, parties: Collection[bytes]) -> Mapping[bytes, str]:
+        """Return the peer's name for each party of a peer, also if only that peer's former card has proved it."""
+
     def learn_signers(self, signers: Mapping[bytes, str]) -> None:
         """Record each unnamed party as that of the peer whose identity key has the given digits, if there is one."""
 
@@ -67,6 +70,11 @@ def holders_of(ids: Collection[str]) -> dict[str, str | None]:
     parties = {text: bytes.fromhex(found[1] or found[2]) for text in ids if (found := _PARTY.fullmatch(text))}
     holders = _DIRECTORY[0].holders(set(parties.values())) if parties else {}
     return {text: holders[party] for text, party in parties.items() if party in holders}
+
+
+def last_holders(parties: Collection[bytes]) -> Mapping[bytes, str]:
+    """Return the peer's name for each party of a peer, also if only that peer's former card has proved it."""
+    return _DIRECTORY[0].last_holders(parties)
 
 
 def learn_signers(signers: Mapping[bytes, str]) -> None:

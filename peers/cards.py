@@ -2,6 +2,7 @@
 
 import re
 
+from keys import clock
 from keys.cards import pasting
 from keys.cards.signed import BadCard, Card, parse_card
 from peers.models import FormerCard, OwnCard, Peer
@@ -37,7 +38,9 @@ def check_digits(card: Card, digits: str) -> None:
 def keep_card(peer: Peer, *, replaced_by: Card | None = None) -> None:
     """Keep the card of a peer that gets another one, or is removed."""
     digits, next_digits = read_card(peer.card).digits, replaced_by.digits if replaced_by else None
-    FormerCard.objects.create(name=peer.name, card=peer.card, digits=digits, replaced_by=next_digits)
+    FormerCard.objects.create(
+        name=peer.name, card=peer.card, digits=digits, replaced_by=next_digits, ended_at=clock.now()
+    )
 
 
 def own_card() -> Card:

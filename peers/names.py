@@ -5,7 +5,7 @@ from functools import lru_cache
 
 from django.db.models import Func, Q, TextField
 from django.db.models.fields.json import KT
-from django.db.models.functions import Substr
+from django.db.models.functions import Coalesce, Substr
 from django.db.models.lookups import In
 
 from audit import reshare_events
@@ -34,6 +34,12 @@ class PeerDirectory:
 
     def holders(self, parties: Collection[bytes]) -> dict[bytes, str | None]:
         return {bytes(party): name for party, name in queries.holders_of(parties)}
+
+    def last_holders(self, parties: Collection[bytes]) -> dict[bytes, str]:
+        rows = PeerParty.objects.filter(party__in=parties)
+        return {
+            bytes(party): name for party, name in rows.values_list("party", Coalesce("peer__name", "former_peer__name"))
+        }
 
     def learn_signers(self, signers: Mapping[bytes, str]) -> None:
         if not (unnamed := unnamed_among(list(signers))):

@@ -63,7 +63,7 @@ def _take_step(request: HttpRequest) -> str:
         orders.renewal_continue(actor=actor)
         messages.success(request, "The stopped keys will be requested again in a moment.")
     elif step == "prepare":
-        orders.renewal_prepare(actor=actor, instead_of=request.POST.get("instead_of"))
+        orders.renewal_prepare(actor=actor)
     else:
         raise PermissionDenied
     return request.path

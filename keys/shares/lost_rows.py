@@ -16,7 +16,7 @@ import structlog
 from audit import services as audit
 from keys import catch_up
 from keys.catch_up import Job
-from keys.models import ApiUser, KeyShare, PartyIdentity, Policy
+from keys.models import ApiUser, KeyShare, Node, PartyIdentity, Policy
 from keys.shares import queries
 from keys.shares.storage import IDENTITY_KEY, SHARES, identity_field
 from keystore import JournalChanged, Tampered, keystore
@@ -59,6 +59,10 @@ def recreate_identity(record: Mapping[str, Any]) -> bool:
         data_key=stored["data_key"],
         is_restored=stored["is_restored"],
     )
+    # A renewal replaces the parties that are older than its switch, so a party without a date must count as old.
+    first_start = Node.objects.values_list("created_at", flat=True).first()
+    if created_at := stored.get("created_at", first_start):
+        PartyIdentity.objects.filter(id=stored["id"]).update(created_at=created_at)
     return True
 
 

@@ -89,6 +89,7 @@ def identity_field(identity: PartyIdentity) -> dict[str, Any]:
         "data_key": identity.data_key,
         "sealed": base64.b64encode(identity.sealed_secret).decode(),
         "is_restored": identity.is_restored,
+        "created_at": identity.created_at.isoformat(),
     }
     return {IDENTITY_KEY: stored}
 

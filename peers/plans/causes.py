@@ -70,6 +70,10 @@ _CODES = {
     "failed": (_FAILED, "the protocol failed at {vertex}"),
     "late": (_FAILED, "the request did not finish in time"),
     "cancelled": (_FAILED, "it was cancelled at {vertex}"),
+    "same_card": (
+        _BAD,
+        "{vertex} has not replaced the card of {about} since it got this key, so replace that party in a room",
+    ),
     "renewed": (_FAILED, "{vertex} has renewed its identity since the request: ask again"),
     "revoked": ("access_denied", "the API key that made the request at {vertex} was revoked or has expired"),
     "went_on": (_FAILED, "{vertex} has gone on without this vertex: ask it for the outcome, and copy its receipts"),

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from uuid import UUID
 
+from django.db.models import Max
 from django.utils.text import get_text_list
 
 from audit import services as audit
@@ -17,7 +18,7 @@ from keys.policies.check import Denied, policy_check
 from peers.kits.checks import check_keys, custodian_refusal
 from peers.kits.handler import MAX_RELEASES, releases_of
 from peers.letters.plan_kinds import PartyProof, Position, Stage
-from peers.models import Plan
+from peers.models import FormerCard, Plan
 from peers.models.peers import PeerParty
 from peers.plans import attempts, facts, party_proofs, signatures
 from peers.plans.content import RESHARE_KINDS, PlanContent
@@ -133,6 +134,7 @@ def open_plan(state: PlanState) -> None:
     holders = holders_of({facts.keygen_id(party) for key in plan.keys for party in key.parties})
     claimed = _former_holders(plan) | holders
     keeping, unverified, names = set(state.members.names(plan.new)), set[str](), set[str]()
+    renewable = _parties_of_former_card(state) if plan.renews and not state.renews else None
     for key in state.in_stage("idle"):
         proofs = state.proofs[key.index]
         unproven = set(plan.keys[key.index].parties) - {proof.party for proof in proofs.values()}
@@ -142,6 +144,8 @@ def open_plan(state: PlanState) -> None:
             state.leave_out(key, state.own_refusal("invalid", false_claim))
         elif holding & keeping or not all(vertex in proofs for vertex in old):
             state.leave_out(key, state.own_refusal("invalid"))
+        elif renewable is not None and proofs[plan.initiator].party not in renewable:
+            state.leave_out(key, state.own_refusal("same_card", about=plan.initiator))
         else:
             unverified, names = unverified | (set(plan.old) - proofs.keys()), names | holding
     if not state.joins:  # the initiator's word on who holds these parties proves nothing
@@ -159,6 +163,19 @@ def _former_holders(plan: PlanContent) -> dict[str, str]:
     parties = [bytes.fromhex(party) for key in plan.keys for party in key.parties]
     rows = PeerParty.objects.filter(party__in=parties, former_peer__isnull=False)
     return {facts.keygen_id(bytes(party).hex()): name for party, name in rows.values_list("party", "former_peer__name")}
+
+
+def _parties_of_former_card(state: PlanState) -> set[str]:
+    """Return the parties that a plan's keys had before this vertex's operators ended the initiator's last card.
+
+    Only those can be renewed. Otherwise the thief of a card could pass its own move off as the expected renewal.
+    """
+    ended = FormerCard.objects.filter(name=state.members.name(state.content.initiator)).aggregate(at=Max("ended_at"))
+    if ended["at"] is None:
+        return set()
+    public_keys = KeyShare.objects.filter(planned__plan=state.plan).values("public_key")
+    earlier = KeyShare.objects.filter(public_key__in=public_keys, created_at__lt=ended["at"])
+    return {party for parties in earlier.values_list("parties", flat=True) for party in parties}
 
 
 def _false_claim(state: PlanState, proofs: Mapping[str, PartyProof], holders: Mapping[str, str | None]) -> str:

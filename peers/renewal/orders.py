@@ -12,11 +12,10 @@ from audit.models import Decision
 from audit.services import DecisionKind, OperatorAnswer, Question
 from audit.services.people import PROPOSE, check_permission
 from keys import clock
-from keys.cards.pasting import bare_digits
 from keys.models import Node, Renewal
 from peers.cards import own_card, read_card
 from peers.models import Peer
-from peers.renewal.progress import DECISION, SUBJECT
+from peers.renewal.progress import DECISION, SUBJECT, may_be_exposed
 from peers.renewal.steps import renewal_task
 from vertex.celery import enqueue_on_commit
 from vertex.errors import ApiError
@@ -28,25 +27,19 @@ SECRETS_CHANGED = (
 
 
 @transaction.atomic
-def renewal_prepare(*, actor: str, instead_of: str | None = None) -> None:
-    """Have a worker make a new card, unless one is prepared. `instead_of` has the digits of one to replace."""
+def renewal_prepare(*, actor: str) -> None:
+    """Have a worker make a new card, unless a safe one is prepared. Nothing uses it yet."""
     check_permission(actor, PROPOSE)
     own_card()
     Node.objects.select_for_update().get()  # requests take turns here, because the first has no row to lock
     prepared = Renewal.objects.select_for_update().filter(switched_at=None).first()
-    if prepared is not None and not _has_digits(prepared, instead_of):
+    if prepared is not None and not may_be_exposed(prepared):
         return
-    if prepared is not None and prepared.approved_at is not None:
-        raise ApiError("already_voted", "the switch to the prepared card is approved: wait until it has happened")
     renewal = prepared or Renewal()
-    renewal.public_pem, renewal.card, renewal.asked_by, renewal.prepared_at = None, None, actor, timezone.now()
+    renewal.public_pem, renewal.card, renewal.asked_by, renewal.prepared_at = None, None, actor, clock.now()
     renewal.save()
     audit.record(action="renewal.prepared", actor=actor, subject=settings.VERTEX_NAME, data={})
     enqueue_on_commit(renewal_task)
-
-
-def _has_digits(prepared: Renewal, digits: str | None) -> bool:
-    return prepared.card is not None and bare_digits(read_card(prepared.card).digits) == bare_digits(digits or "")
 
 
 def switch_request(*, actor: str, was_stolen: bool) -> Decision:
@@ -88,6 +81,9 @@ class SwitchCard(DecisionKind):
         renewal = Renewal.objects.select_for_update().filter(approved_at=None).first()
         if renewal is None or subject != SUBJECT or "was_stolen" not in arguments:
             raise ApiError("already_voted", "no new card is waiting for the switch: prepare one first")
+        if may_be_exposed(renewal):
+            text = "the prepared card is older than a change of secrets or operators, or than seven days"
+            raise ApiError("already_voted", f"{text}, so somebody may have copied it: prepare another one")
         if renewal.card is None:
             raise ApiError("not_ready", "no worker has made the new card yet: retry in a few seconds")
         statement = {

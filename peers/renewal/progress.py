@@ -7,8 +7,11 @@ from typing import Literal
 from uuid import UUID
 
 from django.db.models import Exists, OuterRef, Q, QuerySet
+from django.utils import timezone
 
 from audit import services as audit
+from audit.models import Event
+from audit.services.people import PROPOSE, permission_error
 from keys.models import KeyShare, PartyIdentity, Renewal
 from keys.selectors import public_key_hex
 from keys.shares.generations import precedence
@@ -20,6 +23,7 @@ from peers.plans.storing import conflicts_of, open_moves_of
 from reshare.models import Reshare
 
 DECISION, SUBJECT = "renewal", "vertex"
+_ENDS_ACCESS = ("secret.changed", "keystore.rotated", "operator.disabled")  # events
 State = Literal["none", "preparing", "prepared", "switching", "moving", "retiring", "done"]
 KeyStage = Literal["peers", "busy", "due", "moving", "stopped", "room"]
 
@@ -60,9 +64,21 @@ def running_renewal() -> Renewal | None:
     return Renewal.objects.filter(switched_at__isnull=False, ended_at=None).first()
 
 
+def may_be_exposed(prepared: Renewal) -> bool:
+    """Return whether somebody who has lost access since may have copied a prepared card, which must not be used then.
+
+    An approved card counts as safe, because two operators have decided so.
+    """
+    if prepared.approved_at is not None:
+        return False
+    is_old = prepared.prepared_at < timezone.now() - audit.PROPOSAL_LIFE
+    return is_old or Event.objects.filter(action__in=_ENDS_ACCESS, time__gt=prepared.prepared_at).exists()
+
+
 def progress() -> Progress:
     """Return the state of the prepared renewal, or else of the last one."""
-    renewal = Renewal.objects.order_by("-switched_at").first()  # PostgreSQL sorts the prepared one first
+    newest = Renewal.objects.order_by("-switched_at")[:2]  # PostgreSQL sorts the prepared one first
+    renewal = next((row for row in newest if not may_be_exposed(row)), None)
     if renewal is None:
         return Progress("none")
     if renewal.switched_at is None:
@@ -122,6 +138,7 @@ def remaining_keys(renewal: Renewal, silent: Collection[str]) -> list[RemainingK
     members = Members.read()
     holders, planned = PartyHolders(members, shares), _last_planned(renewal, shares)
     conflicts, other_moves = conflicts_of(shares), open_moves_of(shares, every=False)
+    may_ask = permission_error(renewal.asked_by, PROPOSE) is None
 
     def remaining(share: KeyShare) -> RemainingKey:
         vertices, unnamed = holders.of(share)
@@ -138,6 +155,8 @@ def remaining_keys(renewal: Renewal, silent: Collection[str]) -> list[RemainingK
             return RemainingKey(
                 share, "stopped", move_id=key.plan_id, reason=key.refusal["text"] if key.refusal else ""
             )
+        if not may_ask:
+            return RemainingKey(share, "stopped", reason="the operator who approved the switch has lost that role")
         return RemainingKey(share, "due")
 
     return list(map(remaining, shares))

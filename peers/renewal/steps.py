@@ -8,7 +8,7 @@ import structlog
 from celery import shared_task
 from django.conf import settings
 from django.db import transaction
-from django.db.models import Exists, OuterRef
+from django.db.models import Exists, OuterRef, QuerySet
 from django.utils import timezone
 
 from audit import services as audit
@@ -16,6 +16,7 @@ from audit.holdings import standing
 from audit.models import Holding
 from keys.keygen.create import discard_unused
 from keys.models import KeyShare, Renewal
+from keys.shares.thefts import record_own_theft
 from peers.letters.sending import send_if_possible
 from peers.parties.exchange import question_for
 from peers.plans import requests
@@ -53,13 +54,27 @@ def renewal_task() -> None:
     silent = progress.silent_peers()
     for name in silent:  # a peer without common keys has no other reason to write
         send_if_possible(name, question_for(uuid4(), {}))
+    _record_thefts(renewal)
     discard_unused(progress.old_shares(renewal))  # a thief could take the seats of their parties
     try:
         _request_moves(renewal)
-    except ApiError as error:  # the vertex is stopped, or the operator has too many open requests or lost the role
+    except ApiError as error:  # the vertex is stopped, or the operator has too many open requests
         log.warning("renewal_moves_not_requested", error=error.message)
     _destroy_departed_parties(renewal)
     _end_if_finished(renewal)
+
+
+def _own_thefts() -> QuerySet[Holding]:
+    """Return the thefts of the party of each share in an outer query."""
+    own = {"key_id": OuterRef("identity"), "party": OuterRef("identity__public")}
+    return Holding.objects.filter(**own, kind=Holding.Kind.STOLEN)
+
+
+def _record_thefts(renewal: Renewal) -> None:
+    """Record the thefts of the shares that a restored database lacked at the switch, which has recorded the others."""
+    unrecorded = progress.old_shares(renewal).filter(~Exists(_own_thefts()), state__in=KeyShare.LIVING)
+    for share in unrecorded.select_related("identity").defer("sealed_share") if renewal.was_stolen else ():
+        record_own_theft(share, actor=renewal.asked_by)
 
 
 @transaction.atomic
@@ -70,14 +85,23 @@ def _request_moves(renewal: Renewal) -> None:
     due = [key.share for key in progress.remaining_keys(renewal, progress.silent_peers()) if key.stage == "due"]
     if renewal.ended_at is not None or not due:
         return
-    members, blocked = Members.read(), requests.obstacles(due)
-    holders, groups = PartyHolders(members, due), defaultdict[Quorums, list[KeyInPlan]](list)
-    for share in (share for share in due if share.id not in blocked):
+    blocked = requests.obstacles(due)
+    shares = KeyShare.objects.filter(id__in=[share.id for share in due])
+    stolen = set(shares.filter(Exists(_own_thefts().filter(gid=OuterRef("gid")))).values_list("id", flat=True))
+    for was_stolen in (True, False):
+        chosen = [share for share in due if share.id not in blocked and (share.id in stolen) == was_stolen]
+        _store_moves(chosen, asked_by=renewal.asked_by, was_stolen=was_stolen)
+
+
+def _store_moves(shares: list[KeyShare], *, asked_by: str, was_stolen: bool) -> None:
+    members = Members.read()
+    holders, groups = PartyHolders(members, shares), defaultdict[Quorums, list[KeyInPlan]](list)
+    for share in shares:
         same = holders.change(share, holders.of(share)[0], share.threshold or 0, (), keeps_all=True)
         groups[same].append(key_in_plan(share))
     parts = requests.in_parts(groups)[:_MOVES_AT_ONCE]
-    renews = {same: {"renews": True, "was_stolen": renewal.was_stolen} for same in groups}
-    requests.store_plans(requests.Requester(renewal.asked_by), "move", members, parts, further=renews)
+    renews = {same: {"renews": True, "was_stolen": was_stolen} for same in groups}
+    requests.store_plans(requests.Requester(asked_by), "move", members, parts, further=renews)
 
 
 def _destroy_departed_parties(renewal: Renewal) -> None:

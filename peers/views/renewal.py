@@ -8,9 +8,8 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from keys.serializers.decisions import ReasonSerializer
-from keys.validation.fields import StrictBooleanField, StrictCharField
+from keys.validation.fields import StrictBooleanField
 from keys.validation.requests import valid
-from keys.validation.unknown_fields import RequestSerializer
 from keys.views.authentication import principal_in
 from keys.views.base import OperatorDecision
 from peers.renewal.orders import renewal_continue, renewal_prepare, renewal_switch
@@ -33,16 +32,9 @@ KEY_STAGES = {
     "busy": "The key is in another reshare, or its share can't be used.",
     "due": "The vertex requests the move within a minute, unless it is stopped.",
     "moving": "The move `move_id` waits for operators, or is running.",
-    "stopped": "The move `move_id` has ended without this key. `POST /renewal/continue` requests another.",
+    "stopped": "The key's move has ended without it, or can't be requested. `POST /renewal/continue` requests another.",
     "room": "A holder is no peer, or has several shares. Replace this vertex's party in a room.",
 }
-
-
-class PrepareSerializer(RequestSerializer):
-    instead_of = StrictCharField(
-        required=False,
-        help_text="The digits of a prepared card to replace, because it may have been stolen too.",
-    )
 
 
 class SwitchSerializer(ReasonSerializer):
@@ -88,11 +80,13 @@ class RenewalView(OperatorDecision):
         """Get the progress of this vertex's identity renewal."""
         return _shown()
 
-    @refuses("already_voted", "not_ready")
-    @extend_schema(request=PrepareSerializer, responses={200: RenewalAnswer})
+    @refuses("not_ready")
+    @extend_schema(request=None, responses={200: RenewalAnswer})
     def post(self, request: Request) -> Response:
-        """Prepare a new card for this vertex. Nothing uses it before the switch."""
-        renewal_prepare(actor=principal_in(request).actor, **valid(PrepareSerializer, request.data))
+        """Prepare a new card for this vertex. Nothing uses it before the switch.
+
+        A card lasts seven days, or until a secret is changed or an operator is disabled. Then prepare another."""
+        renewal_prepare(actor=principal_in(request).actor)
         return _shown()
 
 

@@ -13,6 +13,8 @@ from collections.abc import Collection, Container, Mapping
 from dataclasses import replace
 from datetime import datetime
 from functools import lru_cache
+from operator import attrgetter
+from typing import NamedTuple
 from uuid import UUID
 
 from audit import peer_names
@@ -83,13 +85,16 @@ def impostors_among(row: Reshare, promises: Collection[Receipt]) -> list[bytes]:
 
     Whoever has copied such a party's keystore can prove its old share, so that proof is no reason to deal to it.
     """
-    if row.began_at is None or not _replaced_cards(row.id, row.began_at):
+    if row.began_at is None or not (replaced := _replaced_cards(row.id, row.began_at)):
         return []
-    [snapshot] = take_snapshots([(bytes(row.identity.public), bytes(row.gid or b""))])
-    expected = expected_in(row, snapshot)
     vouched = {promise.party for promise in promises if holds_now(promise.party, signer_of(promise))}
-    remaining = map(bytes.fromhex, sorted({*row.old_parties} & {*row.new_parties}))
-    return [party for party in remaining if expected.get(party) == UNKNOWN and party not in vouched]
+    remaining = set(map(bytes.fromhex, {*row.old_parties} & {*row.new_parties}))
+    holders = peer_names.last_holders(remaining - vouched)
+    [snapshot] = take_snapshots([(bytes(row.identity.public), bytes(row.gid or b""))])
+    expected, names = expected_in(row, snapshot), {card.name for card in replaced.values()}
+    return sorted(
+        party for party in remaining - vouched if expected.get(party) == UNKNOWN or holders.get(party) in names
+    )
 
 
 def _has_moved_to(party: bytes, signer: str | None, expected: Mapping[bytes, str]) -> bool:
@@ -136,14 +141,28 @@ def expected_signers(
         for rid in Reshare.objects.filter(new_gid=row.gid).values_list("rid", flat=True)[:1]:
             earlier = receipts.find(bytes(rid or b""))
             known |= _holders_signers([receipt for _, receipt in earlier if receipt.kind == receipts.STORED])
-    replaced = _replaced_cards(row.id, row.began_at) if known and row.began_at is not None else ()
-    return {party: UNKNOWN if signer in replaced else signer for party, signer in known.items()}
+    replaced = _replaced_cards(row.id, row.began_at) if known and row.began_at is not None else {}
+    # A new card may hold both an old party and the one that replaces it, and must not look like another holder's.
+    renewed = {replaced[signer].next_digits for signer in known.values() if signer in replaced}
+    others = {
+        party: signer for party, signer in known.items() if signer not in renewed or party.hex() in row.old_parties
+    }
+    return {party: UNKNOWN if signer in replaced else signer for party, signer in others.items()}
+
+
+class _Replacement(NamedTuple):
+    """The name of a vertex whose card was replaced, and the digits of its newest card."""
+
+    name: str
+    next_digits: str
 
 
 @lru_cache(maxsize=4096)
-def _replaced_cards(attempt: UUID, began_at: datetime) -> frozenset[str]:
-    """Return the digits of the cards that were replaced before an attempt began. Cached, because that can't change."""
-    return frozenset(card.digits for card in peer_names.former_cards() if card.replaced_by and card.ended_at < began_at)
+def _replaced_cards(attempt: UUID, began_at: datetime) -> dict[str, _Replacement]:
+    """Return the cards that were replaced before an attempt began, by digits. Cached, because that can't change."""
+    cards = sorted((card for card in peer_names.former_cards() if card.ended_at < began_at), key=attrgetter("ended_at"))
+    newest = {card.name: card.replaced_by for card in cards if card.replaced_by}
+    return {card.digits: _Replacement(card.name, newest[card.name]) for card in cards if card.replaced_by}
 
 
 def new_holders_vertices(snapshot: Snapshot) -> dict[bytes, str]:

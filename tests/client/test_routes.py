@@ -321,7 +321,7 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
     "suspend_peer": (Vertex.suspend_peer("I", reason="r"), "POST /peers/I/suspend", {"reason": "r"}),
     "resume_peer": (Vertex.resume_peer("I"), "POST /peers/I/resume", {}),
     "renewal": (Vertex.renewal(), "GET /renewal", None),
-    "prepare_renewal": (Vertex.prepare_renewal(instead_of="1"), "POST /renewal", {"instead_of": "1"}),
+    "prepare_renewal": (Vertex.prepare_renewal(), "POST /renewal", {}),
     "switch_card": (Vertex.switch_card(was_stolen=False), "POST /renewal/switch", {"was_stolen": False}),
     "continue_renewal": (Vertex.continue_renewal(), "POST /renewal/continue", {}),
     "remove_peer": (Vertex.remove_peer("I"), "DELETE /peers/I", None),

@@ -70,7 +70,9 @@ FACTS = {
             **_INHERITED,
         },
     ),
-    "a key's owner": Fact(sets("keys_keyshare", "user_id"), f"{_POLICIES}owners:OwnerOfKey.carry_out", "Decision"),
+    "a key's owner": Fact(
+        sets("keys_keyshare", "user_id"), f"{_POLICIES}owners:OwnerOfKey.carry_out", "Decision", _INHERITED
+    ),
     "a user's default policy": Fact(
         sets("keys_apiuser", "default_policy_id"), f"{_POLICIES}attaching:_set_default", "Authority"
     ),

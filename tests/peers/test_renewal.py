@@ -1,6 +1,10 @@
 """Tests of a renewal's steps at one vertex. `tests/reshare/simulator/test_renewals.py` has its moves."""
 
+from datetime import timedelta
+
 import pytest
+from django.db import transaction
+from django.db.models import F
 from django.test import Client
 
 from audit import services as audit
@@ -66,19 +70,28 @@ def test_the_switch_destroys_the_old_key_and_keeps_its_card_for_auditors(prepare
     assert (progress().state, progress().peers) == ("moving", ["beta"])
 
 
-def test_a_repeated_request_keeps_the_card_and_a_replacement_destroys_it(prepared):
-    data_key = Renewal.objects.get().data_key
-    for instead_of in (None, prepared.digits, prepared.digits):
-        orders.renewal_prepare(actor="admin", instead_of=instead_of)
-        prepare_and_switch()
-        assert (progress().card == prepared.card) == keystore().keys.exists(data_key) == (instead_of is None)
-    assert Event.objects.filter(action="renewal.prepared").count() == 2
-
-
-def test_an_approval_does_not_cover_a_card_that_was_prepared_later(prepared):
-    asked = orders.switch_request(actor="admin", was_stolen=False)
-    orders.renewal_prepare(actor="admin", instead_of=prepared.digits)
+def test_a_repeated_request_keeps_the_card(prepared):
+    orders.renewal_prepare(actor="admin")
     prepare_and_switch()
+    assert (progress().card, Event.objects.filter(action="renewal.prepared").count()) == (prepared.card, 1)
+
+
+@pytest.mark.parametrize("event", ["secret.changed", "keystore.rotated", "operator.disabled", None])
+def test_a_card_from_before_somebody_lost_access_is_never_used(prepared, event):
+    asked, data_key = orders.switch_request(actor="admin", was_stolen=False), Renewal.objects.get().data_key
+    if event is None:
+        Renewal.objects.update(prepared_at=F("prepared_at") - timedelta(days=8))
+    else:
+        with transaction.atomic():
+            audit.record(action=event, actor="system", subject="a", data={})
+    with pytest.raises(ApiError, match="prepare another"):
+        switch()
+    assert progress().state == "none"
+
+    orders.renewal_prepare(actor="admin")
+    prepare_and_switch()
+    assert (progress().state, progress().card == prepared.card) == ("prepared", False)
+    assert not keystore().keys.exists(data_key)
     answer = OperatorAnswer("admin", statement_hash=bytes(asked.statement_hash), acknowledged=True)
     with pytest.raises(ApiError, match="facts have changed"):
         audit.decide(kind=asked.kind, subject=asked.subject, answer=answer, arguments=asked.arguments)
@@ -145,5 +158,5 @@ def test_the_page_leads_through_the_switch_and_the_overview_names_who_is_missing
 def test_a_viewer_takes_no_step(prepared):
     browser = client_of(person("val", "viewer"))
     assert browser.get(PAGE).status_code == 200
-    assert browser.post(PAGE, {"step": "prepare", "instead_of": prepared.digits}).status_code == 403
+    assert browser.post(PAGE, {"step": "prepare"}).status_code == 403
     assert Client().get(PAGE).status_code == 302

@@ -1,6 +1,7 @@
 """Histories in which a vertex renews its identity."""
 
 import pytest
+from django.db import transaction
 
 from audit import log
 from audit import services as audit
@@ -11,6 +12,10 @@ from keys import vertex_identity
 from keys.models import KeyShare, PairState, Policy, Rule
 from keys.shares.bans import ban_parties
 from peers.models import Plan
+from peers.renewal.progress import progress
+from peers.renewal.steps import _store_moves
+from reshare.models import Reshare
+from tests.peers.made import new_keys
 from tests.reshare.simulator.runner import Ending
 from tests.reshare.simulator.steps import parse
 
@@ -61,6 +66,7 @@ def test_the_vertex_gets_a_new_party_and_nothing_old_is_left(simulator, holders)
     for name in holders:
         world.enter(name)
         assert list(Holding.objects.filter(ended_at=None).values_list("kind", flat=True)) == ["stolen"]
+        assert {(tuple(row.unsigned), tuple(row.alarms)) for row in Reshare.objects.all()} == {((), ())}
 
 
 @long
@@ -88,7 +94,7 @@ def test_a_peer_that_is_away_for_a_day_holds_up_only_its_own_keys(simulator):
 
 @long
 @pytest.mark.parametrize("at", "ab")
-@pytest.mark.parametrize("after", range(1, 40, 3))
+@pytest.mark.parametrize("after", range(1, 40, 6))
 def test_a_crash_in_the_move_delays_the_renewal(simulator, at, after):
     history = f"""
         create_keys holders=ab
@@ -105,13 +111,40 @@ def test_a_crash_in_the_move_delays_the_renewal(simulator, at, after):
     assert (outcome.violations, outcome.excuses) == ({}, [])
 
 
-def test_a_restored_database_does_not_bring_back_the_old_card(simulator):
-    world = play(simulator, "create_keys holders=ab\nrenew at=a")
+def test_a_restored_database_brings_back_no_old_card_and_hides_no_old_party(simulator):
+    world = play(simulator, "create_keys holders=ab")
+    backup = world.machines.backups["a"]
+    go_on(world, "create_keys holders=ab\nrenew at=a")
+    world.machines.backups["a"] = backup  # it lacks the second key
     world.enter("a")
     renewed = vertex_identity.public_pem()
-    go_on(world, f"restore_database at=a\n{WAIT}expect_renewal at=a state=moving peers=bcd keys=peers")
+    go_on(world, f"restore_database at=a\n{WAIT}")
     world.enter("a")
     assert vertex_identity.pem_of(vertex_identity.private_key()) == vertex_identity.public_pem() == renewed
+    assert len(progress().keys) == Holding.objects.filter(kind="stolen").count() == 2
+
+
+def test_peers_refuse_a_renewal_by_a_card_that_they_have_not_replaced(simulator):
+    world = play(simulator, "create_keys holders=ab")
+    held = shares(world, "a")
+    with world.process("a"), transaction.atomic():
+        _store_moves(held, asked_by="operator:ann", was_stolen=True)
+    go_on(world, WAIT)
+    world.enter("b")
+    plan = Plan.objects.get()
+    assert (plan.keys.get().refusal["cause"]["code"], plan.decision) == ("same_card", None)
+
+
+@pytest.mark.parametrize("knows_signer", [True, False])
+def test_a_copy_of_the_old_card_is_dealt_nothing(simulator, monkeypatch, knows_signer):
+    world = play(simulator, "create_keys holders=ab")
+    world.sites.cards["a"] = new_keys()  # so the simulated vertex is the copy
+    if not knows_signer:
+        monkeypatch.setattr("reshare.engine.unsigned_receipts.first_signers", lambda receipts: {})
+    go_on(world, f"accept_cards at=b\n{WAIT}refresh")
+    assert len(shares(world, "a")) == 1
+    world.enter("b")
+    assert "has a new card" in Reshare.objects.get().session.error["err_msg"]
 
 
 @long

@@ -30,7 +30,7 @@ _STAGES = {
     "busy": "can't be reshared now",
     "due": "will be requested within a minute",
     "moving": "is in the move {move}, which operators approve at each holder",
-    "stopped": "was left out of the move {move}, so run `vertex-client renewal continue`",
+    "stopped": "waits for `vertex-client renewal continue`",
     "room": "has a holder that is no peer or has several shares, so replace this vertex's party in a room",
 }
 
@@ -43,14 +43,10 @@ def status(context: typer.Context, at: AtOne = None) -> None:
 
 
 @app.command(cls=NameLists)
-def prepare(
-    context: typer.Context,
-    instead_of: Annotated[str | None, typer.Option(help="The digits of a prepared card to replace")] = None,
-    at: AtOne = None,
-) -> None:
+def prepare(context: typer.Context, at: AtOne = None) -> None:
     """Prepare a new card. Nothing uses it before the switch (admin)."""
     with chosen_vertex(context.obj, at) as vertex:
-        _print(context.obj, _after_worker(vertex, vertex.prepare_renewal(instead_of=instead_of)))
+        _print(context.obj, _after_worker(vertex, vertex.prepare_renewal()))
 
 
 @app.command(cls=NameLists)

@@ -22,10 +22,9 @@ class RenewalRoutes:
         return Call("GET", "/renewal", read(Renewal), as_admin=True, idempotent=True)
 
     @Route
-    def prepare_renewal(self, *, instead_of: str | None = None) -> Call[Renewal]:
-        """Have a new card made, unless one is prepared. `instead_of` has the digits of a prepared one to replace."""
-        body = without_none(instead_of=instead_of)
-        return Call("POST", "/renewal", read(Renewal), body, as_admin=True, idempotent=True)
+    def prepare_renewal(self) -> Call[Renewal]:
+        """Have a new card made, unless one is prepared. Changing a secret ends a prepared card."""
+        return Call("POST", "/renewal", read(Renewal), {}, as_admin=True, idempotent=True)
 
     @Route
     def switch_card(self, *, was_stolen: bool, reason: str | None = None) -> Call[RenewalSwitch]:
