@@ -12,7 +12,8 @@ with a future serial is ignored until then, or it would override later backups.
 
 from collections.abc import Mapping
 from contextlib import suppress
-from typing import Annotated, Any, Literal
+from enum import StrEnum
+from typing import Annotated, Any, Final, Literal
 
 import msgspec
 from msgspec import Meta
@@ -29,15 +30,44 @@ MAX_BYTES = 1_024
 MAX_CARRIED = 40
 MAX_COUNT = (1 << 31) - 1
 WHOLE_KEY = ("export", "import")
-SHARE_COPIES = ("backup", "restored")  # they are not due for destruction while their generation is the present one
+AUTOMATIC: Final = "automatic"  # the kind of the file that a vertex keeps in its backup directory
+# These are not due for destruction while their generation is the present one.
+SHARE_COPIES = (AUTOMATIC, "backup", "restored")
 
-Kind = Literal["backup", "export", "import", "parked", "restored"]
+Kind = Literal["automatic", "backup", "export", "import", "parked", "restored"]
 _Id = Annotated[bytes, Meta(min_length=32, max_length=32)]
 _Seconds = Annotated[int, Meta(ge=0, lt=1 << 36)]
 
 
 class BadDeclaration(ValueError):
     """The error for a malformed declaration, or one without a valid signature."""
+
+
+class FileState(StrEnum):
+    """The state of an automatic backup. The first three are those of a file that may exist."""
+
+    PENDING = "pending"  # declared before the write, and not read back yet
+    READABLE = "readable"  # only this state counts as protection
+    UNREADABLE = "unreadable"  # it was readable, but its vertex can't vouch for it now
+    UNWRITTEN = "unwritten"  # gone, and never read back
+    REPLACED = "replaced"  # deleted because a later generation has its threshold of backups
+    DELETED = "deleted"  # deleted for another reason
+
+    @property
+    def is_gone(self) -> bool:
+        return self in (FileState.UNWRITTEN, FileState.REPLACED, FileState.DELETED)
+
+
+class FileStatement(msgspec.Struct, frozen=True):
+    """The part of a declaration about an automatic backup.
+
+    With `uncopied`, the directory of a deleted file is declared free of snapshots. `vertex` is the identity key of the
+    party's vertex and its signature on the whole declaration (`keys.shares.file_statements`).
+    """
+
+    state: FileState
+    uncopied: bool = False
+    vertex: tuple[bytes, bytes] | None = None
 
 
 class Declaration(msgspec.Struct, frozen=True, kw_only=True):
@@ -51,7 +81,8 @@ class Declaration(msgspec.Struct, frozen=True, kw_only=True):
 
     With `disputes`, the party's vertex has seen a destruction in that party's name which it has never signed.
     `original` is a vertex's identity key and its signature that the share's earlier keystores no longer have it either
-    (`reshare.proofs.erasures`). Only the destruction of a `restored` share can have it.
+    (`reshare.proofs.erasures`). Only the destruction of a `restored` share can have it. Every declaration of the kind
+    `automatic` has `file`, and no other does.
     """
 
     party: _Id
@@ -64,6 +95,7 @@ class Declaration(msgspec.Struct, frozen=True, kw_only=True):
     witness: _Id | None = None
     disputes: bool = False
     original: tuple[bytes, bytes] | None = None
+    file: FileStatement | None = None
 
     @property
     def signer(self) -> bytes:
@@ -89,6 +121,10 @@ def parse(encoded: bytes) -> Declaration:
         raise BadDeclaration("a declaration is not signed by the party that it names")
     if found.witness is not None and (found.serial or found.destroyed_at is not None or found.kind not in WHOLE_KEY):
         raise BadDeclaration("a witness may declare only that another party has the whole key")
+    if (found.kind == AUTOMATIC) != (found.file is not None):
+        raise BadDeclaration("a declaration must state a file if and only if it is about an automatic backup")
+    if found.file is not None and found.file.state.is_gone != (found.destroyed_at is not None):
+        raise BadDeclaration("the state of an automatic backup contradicts its time of destruction")
     return found
 
 
@@ -108,6 +144,8 @@ def undeclared_copies(body: Mapping[str, Any]) -> int:
     They count as backups, until the signer declares at least as many backups of that generation.
     """
     exports = body.get("exports")
-    if not isinstance(exports, int) or exports < 1 or body.get("exports_destroyed") is True or carried_by(body):
+    if not isinstance(exports, int) or exports < 1 or body.get("exports_destroyed") is True:
+        return 0
+    if any(declared.kind != AUTOMATIC for declared in carried_by(body).values()):
         return 0
     return min(int(exports), MAX_COUNT)

@@ -7,17 +7,20 @@ from types import MappingProxyType
 from typing import Any, NamedTuple
 from uuid import UUID
 
+from django.conf import settings
 from django.db import transaction
 from django.db.models import Case, Count, Exists, F, Min, OuterRef, Q, QuerySet, Value, When
 from django.db.models.functions import Least, Now
 
-from audit.declarations import SHARE_COPIES, WHOLE_KEY
+from audit.declarations import SHARE_COPIES, WHOLE_KEY, FileState
 from audit.exposure import Exposure
 from audit.models import Holding
 from vertex.scheduling import age_backoff_expression, claim_due
 
 # Seconds between two comparisons of a holding with peers. Most old shares are erased before the first one.
 SHORTEST_PAUSE, LONGEST_PAUSE = 4.0, 3_600.0
+# The same for automatic backups. Every key has some, and their vertices announce each change.
+SHORTEST_FILE_PAUSE, LONGEST_FILE_PAUSE = timedelta(minutes=1), timedelta(days=1)
 # Each `Key` has its own row about a holding, so a vertex with several parties has several. The first one counts.
 _BEST_FIRST = ("lost_at", "stolen_at", "refused_at", "stated_at", "-dispute", "-is_old", "-holder", "since", "id")
 
@@ -38,6 +41,19 @@ def standing() -> QuerySet[Holding]:
 def awaited() -> QuerySet[Holding]:
     """Return the holdings that still count, and that operators have not written off as lost, stolen or refused."""
     return standing().filter(lost_at=None, stolen_at=None, refused_at=None)
+
+
+def usable_backups() -> QuerySet[Holding]:
+    """Return the backups on which their keys can rely."""
+    is_backup = Q(kind=Holding.Kind.BACKUP) | Q(file_state=FileState.READABLE)
+    return awaited().filter(is_backup, stated_at=None, dispute="")
+
+
+def awaits_deletion() -> Q:
+    """Return the condition for an automatic backup whose share was replaced less than `VERTEX_CLEAN_BY` ago."""
+    shares = Holding.objects.filter(origin=OuterRef("gid"), kind=Holding.Kind.SHARE, is_old=True)
+    recent = shares.filter(since__gt=Now() - timedelta(seconds=settings.VERTEX_CLEAN_BY))
+    return Q(kind=Holding.Kind.AUTOMATIC, is_old=True) & Q(Exists(recent))
 
 
 def disputed() -> QuerySet[Holding]:
@@ -76,9 +92,12 @@ def _exposure(rows: Iterable[Holding]) -> Exposure[Holding]:
 
 
 def old_quorums() -> list[OldQuorum]:
-    """Return the old quorums of all keys, the oldest first. Read only the generations with enough rows for one."""
+    """Return the old quorums of all keys, the oldest first. Read only the generations with enough rows for one.
+
+    An automatic backup counts only once it is overdue, because every refresh leaves a quorum of them for a moment.
+    """
     sizes: Any = standing().filter(is_old=True).values("gid").annotate(rows=Count("pk"), needed=Min("threshold"))
-    rows = standing().filter(gid__in=sizes.filter(rows__gte=F("needed")).values("gid"))
+    rows = standing().filter(gid__in=sizes.filter(rows__gte=F("needed")).values("gid")).exclude(awaits_deletion())
     generations = _exposure(rows.order_by(*_BEST_FIRST)).generations
     return sorted(
         OldQuorum(each.holdings[0].since, each.gid, all(row.kind == Holding.Kind.PARKED for row in each.holdings))
@@ -94,9 +113,13 @@ def take_due(limit: int, *, later: Iterable[Any] = ()) -> list[tuple[UUID, bytes
     """
     shortest, longest = timedelta(seconds=SHORTEST_PAUSE), timedelta(seconds=LONGEST_PAUSE)
     pause = age_backoff_expression((Now() - F("changed_at")) / 10, shortest, longest)
-    again_at = Case(When(ended_at=None, then=Now() + pause))  # an ended holding is compared only once
+    file_pause = age_backoff_expression(Now() - F("changed_at"), SHORTEST_FILE_PAUSE, LONGEST_FILE_PAUSE)
+    again_at = Case(  # an ended holding is compared only once
+        When(ended_at=None, kind=Holding.Kind.AUTOMATIC, is_old=False, then=Now() + file_pause),
+        When(ended_at=None, then=Now() + pause),
+    )
     rows = Holding.objects.exclude(origin__in=later)
-    due = claim_due(rows, "key_id", "origin", limit=limit, longest=longest, compared=True, due_at=again_at)
+    due = claim_due(rows, "key_id", "origin", limit=limit, longest=LONGEST_FILE_PAUSE, compared=True, due_at=again_at)
     return sorted(set(due))
 
 
@@ -129,6 +152,7 @@ def totals(needed: Collection[bytes] = ()) -> QuerySet[Holding, dict[str, Any]]:
     or its rescue backup, `present` for a backup of a present share, and else `due`. A present share is listed only as
     `present_lost`, and a thief's copy of one as `present_stolen`.
     The state is `needed` instead of `due` in the generations `needed`, on which a key depends.
+    An automatic backup of a replaced share is `waiting` until it is overdue.
     An import counts once, and has no name while several parties may have it.
     """
     waiting = standing().filter(is_old=False, kind=Holding.Kind.PARKED).values("gid")
@@ -141,6 +165,7 @@ def totals(needed: Collection[bytes] = ()) -> QuerySet[Holding, dict[str, Any]]:
         When(dispute__gt="", then=Value("disputed")),
         When(is_old=False, kind__in=[Holding.Kind.PARKED, Holding.Kind.BACKUP], gid__in=waiting, then=Value("waiting")),
         When(is_old=False, kind__in=SHARE_COPIES, then=Value("present")),
+        When(awaits_deletion(), then=Value("waiting")),
         When(gid__in=needed, then=Value("needed")),
         default=Value("due"),
     )

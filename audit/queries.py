@@ -120,6 +120,7 @@ def mark_replaced_later(key_id: UUID, *, gid: bytes, new_gid: bytes) -> None:
     """Record that `new_gid` has replaced `gid`, so that its shares are not parked. Make the key's holdings due.
 
     A new share that is recorded as lost keeps its row, as a present share. Copies of parked shares become present too.
+    Automatic backups become due a minute later, because most are deleted by then.
     """
     query = """
         WITH kept AS (
@@ -134,7 +135,8 @@ def mark_replaced_later(key_id: UUID, *, gid: bytes, new_gid: bytes) -> None:
                                          WHERE (new.key_id, new.gid, new.kind) = (copy.key_id, copy.gid, 'parked'))),
              unparked AS (DELETE FROM audit_holding
                            WHERE key_id = %s AND gid = %s AND kind = 'parked' AND id NOT IN (SELECT id FROM kept))
-        UPDATE audit_holding SET is_old = is_old OR gid = %s, changed_at = now(), due_at = now()
+        UPDATE audit_holding SET is_old = is_old OR gid = %s, changed_at = now(),
+               due_at = now() + CASE WHEN kind = 'automatic' THEN interval '1 minute' ELSE interval '0' END
          WHERE key_id = %s AND ended_at IS NULL AND gid <> %s
     """
     execute_later(query, [key_id, new_gid, key_id, new_gid, key_id, new_gid, gid, key_id, new_gid])

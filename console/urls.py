@@ -4,6 +4,7 @@ from django.contrib import admin
 from django.urls import path
 
 from console.pages.account import PasswordPage, account_page
+from console.pages.backups import backups_page
 from console.pages.changes import changes_page
 from console.pages.payment_list import payments_page
 from console.pages.renewal import renewal_page
@@ -23,6 +24,7 @@ urlpatterns = [
     path("payments/<uuid:payment_id>/", admin.site.admin_view(payment_page), name="payment"),
     path("search/", admin.site.admin_view(search_page), name="search"),
     path("account/", admin.site.admin_view(account_page), name="account"),
+    path("backups/", admin.site.admin_view(backups_page), name="backups"),
     path("changes/", admin.site.admin_view(changes_page), name="changes"),
     path("renewal/", admin.site.admin_view(renewal_page), name="renewal"),
     path("password_change/", admin.site.admin_view(PasswordPage.as_view())),

@@ -68,7 +68,9 @@ services:
       VERTEX_MASTER_KEY_OTHER_FILE: /run/secrets/master_key_other
       VERTEX_MAIL_URL_FILE: /run/secrets/mail_url
     secrets: [database_url, redis_url, secret_key, relay_api_key, relay_allowed, relay_certificate, private_ca, master_key, master_key_other, mail_url]
-    volumes: ["keystore:/keystore"] # this volume must never be copied, snapshotted or backed up
+    volumes:
+      - "keystore:/keystore" # this volume must never be copied, snapshotted or backed up
+      - "${SHARE_BACKUPS:-no-share-backups}:/share-backups"
     stop_grace_period: 35s # `vertex worker` waits up to 30 s for running work
     healthcheck: { test: [CMD, python, -m, vertex.probe, worker, --started], interval: 15s, start_period: 60s }
     depends_on: *after-migration
@@ -165,5 +167,6 @@ volumes:
   backup:
   # External, so that `docker compose down --volumes` can't delete the shares.
   keystore: { external: true, name: "${COMPOSE_PROJECT_NAME}_keystore" }
+  no-share-backups: # workers can't write to it, so that no backup silently ends up on the keystore's disk
   postgres: { external: true, name: "${COMPOSE_PROJECT_NAME}_postgres" }
   redis:

@@ -70,6 +70,14 @@ def _parser(prog: str) -> argparse.ArgumentParser:
         help="the disk may be copied, so reports say that erased shares may survive until operators rule that out",
     )
     vertex.add_argument(
+        "--share-backups",
+        metavar="DIRECTORY",
+        help="keep an encrypted backup of every share in this directory, which should be mounted from another host",
+    )
+    vertex.add_argument(
+        "--backup-key", metavar="HEX", help="public key for those backups, as printed by `vertex backup_open --new`"
+    )
+    vertex.add_argument(
         "--master-key-command",
         metavar="COMMAND",
         help="a program in the workers' image that prints the master key, which is then not generated or stored here",

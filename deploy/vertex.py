@@ -7,7 +7,7 @@ import shlex
 import msgspec
 from vertex_input.errors import InputError
 
-from deploy import questions, vertex_relays
+from deploy import questions, share_backups, vertex_relays
 from deploy.credentials import django_password, new_password, new_secret, postgres_password
 from deploy.directory import about_certificate, check_new, common_files, env_file, write
 from deploy.questions import InvalidAnswer, RelayAccess, ask, host_of
@@ -36,7 +36,7 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
     changes_relays = options.remove_relay or options.default_relay is not None
     if (directory / "vertex.env").exists():
         is_for_new = options.url or options.name or options.operator or options.copied or command is not None
-        if is_for_new or not (options.relay or changes_relays):
+        if is_for_new or options.share_backups or options.backup_key or not (options.relay or changes_relays):
             raise InvalidAnswer(
                 f"{directory} exists and is not empty: choose a new directory. To change the relays of this vertex, "
                 "give only --relay, --remove-relay or --default-relay"
@@ -57,6 +57,7 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
     given = " ".join(options.operator) if options.operator else None
     people = ask("operator", given, "Names of two operators, who will approve decisions together", questions.operators)
     is_copied = ask("copied or --uncopied", options.copied, _COPIES_QUESTION, questions.yes_or_no)
+    backups = share_backups.choose(options)
 
     owner, application, backup = (new_secret() for _ in range(3))
     passwords = {person: new_password() for person in people}
@@ -70,6 +71,7 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         "VERTEX_ALLOWED_HOSTS": host,
         "VERTEX_PROXIES": "1",
         **vertex_relays.settings_of(relays),
+        **share_backups.settings_of(backups),
     }
     keystore = {"VERTEX_KEYSTORE": "/keystore/vertex", "VERTEX_KEYSTORE_UNCOPIED": "0" if is_copied else "1"}
     if command:
@@ -100,6 +102,8 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
     }
     files |= client_config(name=name, url=url)
     files |= vertex_relays.secrets_of(relays) | server_files(name=name, url=url, redis_password=new_secret())
+    if backups is not None:
+        files[".env"] += env_file({"SHARE_BACKUPS": backups.directory})
     write(directory, files, COPIES)
     project = read_env(files[".env"], ".env")["COMPOSE_PROJECT_NAME"]
     return [
@@ -109,6 +113,7 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         f"Console: {url}/console/. Save the operators' passwords, which are stored nowhere else:",
         *(f"  {person}  {password}" for person, password in passwords.items()),
         *([_COPIED] if is_copied else []),
+        share_backups.advice_about(backups),
         *([_NO_PASSKEYS] if questions.is_address(host) else []),
         f"The admin token is in {directory}/secrets/admin_token, which {CLIENT_CONFIG} names for `vertex-client`.",
         f"To email approvers, put the mail server's URL in {directory}/secrets/mail_url. See docs/run/console.md.",

@@ -49,16 +49,19 @@ def _bind_sessions() -> None:
 def _bind_tasks() -> None:
     from keys.notifications.webhooks.events import SEND_TASK
     from keys.sessions.worker import CHECK_SHARE_TASK
+    from keys.shares.backup_requests import BACKUPS_TASK
     from keys.shares.holdings import DECLARE_TASK
     from keys.tasks import send_task
     from peers.plans.waking import LATER_STEP_TASK, STEP_TASK
     from peers.signing.planning import ASK_TASK
     from peers.signing.requests import SETTLE_TASK
     from peers.tasks import ask_task, settle_task, step_task
+    from reshare.backups.passes import backups_task
     from reshare.orders.wake import ADVANCE_TASK
     from reshare.tasks import advance_task, check_share_task, declare_task
 
     ADVANCE_TASK.bind(advance_task)
+    BACKUPS_TASK.bind(backups_task)
     CHECK_SHARE_TASK.bind(check_share_task)
     DECLARE_TASK.bind(declare_task)
     SEND_TASK.bind(send_task)
@@ -74,6 +77,7 @@ def _bind_signals() -> None:
     from audit.signals import decision_proposed, deletion_confirmed, deletion_rejected
     from keys.notifications.webhooks.events import announce_decision
     from keys.safeguards import secret_changes
+    from keys.shares import backup_requests
     from keys.signals import (
         callers_changed,
         database_restored,
@@ -85,7 +89,7 @@ def _bind_signals() -> None:
     )
     from keys.signing.steps import step_taken
     from node import contact_checks
-    from peers import admission, generations, ledger, revived
+    from peers import admission, backups, generations, ledger, revived
     from peers import owners as owners_of_requests
     from peers.parties import statements
     from peers.plans import waking
@@ -94,7 +98,7 @@ def _bind_signals() -> None:
     from reshare import owners as owners_of_reshares
     from reshare.orders.attempt_orders import order_abort, order_deletion
     from reshare.services.restore_backup import order_agreement
-    from reshare.signals import batch_finished, news_for_peers
+    from reshare.signals import backups_declared, batch_finished, news_for_peers
     from vertex.contacts import process_started
     from wallets.ethereum import handover
     from wallets.history.notes import note_step
@@ -104,6 +108,8 @@ def _bind_signals() -> None:
     decision_proposed.connect(announce_decision)
     restored_share_agreed.connect(order_agreement)
     generation_changed.connect(generations.on_generation_changed)
+    generation_changed.connect(backup_requests.on_generation_changed)
+    backups_declared.connect(backups.announce)
     batch_finished.connect(waking.on_batch_finished)
     news_for_peers.connect(ledger.on_news)
     callers_changed.connect(statements.on_callers_changed)
@@ -183,9 +189,11 @@ def _bind_decisions() -> None:
     from peers.renewal.orders import SwitchCard
     from peers.services.accepting import AcceptPeer, AcceptPeers
     from peers.services.suspending import ResumePeer
+    from reshare.backups.decisions import APPROVE_BACKUPS, DELETE_FILES
     from reshare.ledger.decisions import DESTROYED
     from reshare.ledger.keystore_copies import KEYSTORE_UNCOPIED
     from reshare.ledger.losses import FOUND, LOST
+    from reshare.ledger.unrecoverable import ACCEPT_UNRECOVERABLE
     from reshare.ledger.write_offs import REFUSED, STOLEN
     from reshare.orders.attempt_orders import DeleteOldShare
     from reshare.orders.backups_decision import BackupsDestroyed
@@ -195,10 +203,11 @@ def _bind_decisions() -> None:
     from wallets.ethereum.payments import orders
 
     shares = DeleteOldShare(), DeleteShares(), LiftBans(), LetAct(), ShareBackup(), Rescue()
+    backups = APPROVE_BACKUPS, DELETE_FILES, ACCEPT_UNRECOVERABLE
     access = StartDecision(), NewApiKey(), OwnerOfKey(), OperatorGroups(), RemovePasskeys()
     policies = *CALLS, PolicyOfKey(), PolicyOfUser(), RemoveRule(), ChangeSchedule(), TokenDecimals()
     reshares = *CHOICES.values(), PlannedMove(), BackupsDestroyed()
     ledger = DESTROYED, LOST, FOUND, STOLEN, REFUSED, KEYSTORE_UNCOPIED
     peers = AcceptPeer(), AcceptPeers(), ResumePeer(), SwitchCard(), NewKey(), MakeKit(), EnrolCustodian()
-    for decision_kind in (*shares, *access, *policies, *reshares, *ledger, *peers, *orders.KINDS):
+    for decision_kind in (*shares, *backups, *access, *policies, *reshares, *ledger, *peers, *orders.KINDS):
         register(decision_kind)

@@ -1,7 +1,7 @@
 """Checks of a running vertex. Each fault that they find comes with its remedy."""
 
 import ssl
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -22,7 +22,7 @@ from vertex_input.characters import escaped
 
 from audit import siem
 from keys.erasures.alarms import notices, root_key_loss
-from keys.models import Operator, Recipient, Stop
+from keys.models import KeyShare, Operator, Recipient, Stop
 from keys.safeguards import lost_periods
 from keystore import KeystoreError, keystore
 from keystore.master_keys import has_master_key, has_other_master_key
@@ -35,7 +35,9 @@ from node.remaining_steps import remaining_steps
 from node.server_checks import has_servers, nodes_without_finality, refused_certificates, wrong_nodes
 from node.siem_check import siem_faults
 from peers.alarms import UNFINISHED, alarming_peers
+from reshare.backups.approval import backup_fault
 from reshare.engine.alarms import missing_shares
+from reshare.ledger.unrecoverable import unrecoverable_keys
 from reshare.services.reconcile import NotDurable, check_durability
 from transactions import libraries
 from vertex import contacts, liveness
@@ -210,15 +212,37 @@ def _processes() -> Iterator[Fault]:
         )
 
 
+def _named(shares: Sequence[KeyShare], number: int) -> str:
+    """Return the names and ids of the first of `number` shares."""
+    names = ", ".join(f"{escaped(share.title)} ({share.id})" for share in shares[:NAMED_SHARES])
+    return f"{names} and {number - NAMED_SHARES} more" if number > NAMED_SHARES else names
+
+
 def _shares() -> Iterator[Fault]:
     shares = missing_shares().defer("sealed_share").order_by("created_at")
     if not (number := shares.count()):
         return
-    names = ", ".join(f"{escaped(share.title)} ({share.id})" for share in shares[:NAMED_SHARES])
-    more = f" and {number - NAMED_SHARES} more" if number > NAMED_SHARES else ""
+    names = _named(list(shares[:NAMED_SHARES]), number)
     yield Fault(
-        f"{number} share{pluralize(number, ' is,s are')} missing from the keystore and can't sign: {names}{more}",
+        f"{number} share{pluralize(number, ' is,s are')} missing from the keystore and can't sign: {names}",
         "repair the keystore, or ask the other holders to reshare these keys: docs/run/recovery.md#a-missing-share",
+    )
+
+
+def _recovery() -> Iterator[Fault]:
+    if (fault := backup_fault()) is not None:
+        yield Fault(
+            f"automatic backups are not being written: {escaped(fault.text)}",
+            "see Keys > Backups in the console, and docs/run/recovery.md#when-a-backup-fails",
+        )
+
+
+def _recovery_advice() -> str:
+    if not (shares := unrecoverable_keys()):
+        return ""
+    return (
+        f"{len(shares)} key{pluralize(shares)} could not be recovered if the vertices were lost: "
+        f"{_named(shares, len(shares))}. Set up backups or a kit, or accept that in the console: docs/run/recovery.md"
     )
 
 
@@ -357,6 +381,7 @@ CHECKS: dict[str, Callable[[], Iterator[Fault]]] = {
     "clocks": _clocks,
     "processes": _processes,
     "shares": _shares,
+    "recovery": _recovery,
     "erasures": _erasures,
     "address": _address,
     "certificates": _certificates,
@@ -389,6 +414,7 @@ UNCHECKED: dict[str, tuple[Callable[[], bool], str]] = {
 # Further advice of checks that have found no fault.
 ADVICE: dict[str, Callable[[], str]] = {
     "relay": relay_check.relay_advice,
+    "recovery": _recovery_advice,
     "erasures": _erasures_advice,
     "messages": server_checks.message_advice,
     "peers": _peers_advice,
@@ -396,5 +422,5 @@ ADVICE: dict[str, Callable[[], str]] = {
     "keystore": _keystore_advice,
     "setup": _setup_advice,
 }
-WARNING = {"peers"}  # the checks whose advice names something that doesn't work, but is no fault of this vertex
+WARNING = {"peers", "recovery"}  # the checks whose advice names a problem that is no fault of this vertex
 REMINDER = {"setup"}  # those whose advice is what is left to do

@@ -40,6 +40,7 @@ from peers.renewal import steps as renewal
 from peers.schedule import starting
 from peers.signing import awaited, replies, unfinished
 from relay.client import failing_fast
+from reshare.backups.passes import request_backup_sweep
 from reshare.engine.losses import wake_lost
 from reshare.orders import bulk_deletions, wake
 from reshare.orders.kept_backups import review_decisions
@@ -127,6 +128,7 @@ JOBS = (
     _housekeeping("restore-agreements", restore_backup.requeue_lost_agreements),
     _housekeeping("share-recovery", _request_recovery),
     _housekeeping("declarations", request_declarations),
+    _housekeeping("automatic-backups", request_backup_sweep),
     _housekeeping("lost-reshares", wake_lost),
     _housekeeping("sealed-secrets", sealed_secrets.request_renewal),
     _housekeeping("old-rule-questions", delete_old_questions),

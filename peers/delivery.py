@@ -5,7 +5,7 @@ from typing import Any
 from celery.signals import worker_ready
 
 from keys.sessions import signature_queue
-from peers import erasures, ledger, missing_shares, revived
+from peers import backups, erasures, ledger, missing_shares, revived
 from peers.letters.arrivals import LetterReader
 from peers.letters.kinds import Answer, Decided, Invitation, LedgerEvidence, Parties, Reply, Settled, WhichParties
 from peers.letters.opening import ReceivedLetter, open_letter
@@ -50,6 +50,8 @@ def _handle(received: ReceivedLetter) -> None:
             ledger.answer(received, content)
         case WhichParties():
             parties.answer_question(received, content)
+        case LedgerEvidence() if content.backups:
+            backups.receive(received, content)
         case LedgerEvidence():
             ledger.compare(received, content)
         case Parties():

@@ -185,9 +185,10 @@ def compare(
     letter = _without_running_reshares(letter)
     entries, peer = letter.entries, received.peer
     work = 10 * len(letter.digests) + sum(10 + len(entry.receipts) + len(entry.declarations) for entry in entries)
+    work += sum(len(entry.later_backups) for entry in entries)
     work += sum(10 * len(entry.kits) + len(entry.drills) + 2 * len(entry.dated_drills) for entry in entries)
     messages = len(possession) + sum(len(entry.reports) for entry in entries)
-    if not work or not reconciled() or _is_flood(peer, work + 10 * messages):
+    if not work or not reconciled() or is_flood(peer, work + 10 * messages):
         return
     take_in_worker(entries, actor=peer.actor)
     proofs_by_letter.receive([bytes.fromhex(gid) for gid in letter.attempts], possession)
@@ -219,7 +220,8 @@ def _is_needed(letter: LedgerEvidence, gid: str) -> bool:
     return letter.turn < _LAST_TURN or gid in letter.attempts
 
 
-def _is_flood(peer: Peer, number: int) -> bool:
+def is_flood(peer: Peer, number: int) -> bool:
+    """Count this much work for a peer's letter, and return whether the peer has asked for too much this minute."""
     name = f"{settings.VERTEX_NAME}:ledger:{peer.id.hex}:{int(time.time() // 60)}"
     read, _ = redis_commands.send(("INCRBY", name, number), ("EXPIRE", name, 120))
     return bool(read > _A_MINUTE)

@@ -7,6 +7,7 @@ from celery import shared_task
 from keys.sessions.turns import run_protocol
 from keys.shares.absences import destroy_returned_keys
 from keys.shares.lost_rows import add_identity_keys
+from reshare.backups.passes import backups_task, later_backups_task, sweep_task
 from reshare.engine.executor import advance
 from reshare.engine.missing_shares import check_share
 from reshare.ledger.decisions import declare_stated

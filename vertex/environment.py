@@ -2,6 +2,7 @@
 
 import logging
 from collections.abc import Iterator, Mapping
+from pathlib import Path
 from urllib.parse import urlsplit
 
 from server.settings.environment import LITERAL, Environment, one_line
@@ -52,6 +53,11 @@ def _contradictions(env: Environment) -> Iterator[tuple[tuple[str, ...], str]]:
         yield names, f"{backup} is encrypted, but {key} is not set"
     if value(backup) == "plaintext" and value(key):
         yield names, f"{backup} is plaintext, so nothing is encrypted to {key}: set it to encrypted, or remove the key"
+    if value(directory := "VERTEX_BACKUP_DIRECTORY") and not (value(backup) == "encrypted" and value(key)):
+        yield (directory, *names), f"{directory} is set, so {backup} must be encrypted, and {key} must be set"
+    keystore = "VERTEX_KEYSTORE"
+    if value(directory) and value(keystore) and Path(env(keystore)).is_relative_to(env(directory)):
+        yield (directory, keystore), f"{keystore} is inside {directory}: the backups must be on another disk"
 
     metrics, admin = names = ("VERTEX_METRICS_TOKEN", "VERTEX_ADMIN_TOKEN")
     if value(metrics) and value(metrics) == value(admin):

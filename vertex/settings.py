@@ -129,6 +129,8 @@ VERTEX_CLEAN_BY: int = env("VERTEX_CLEAN_BY")
 
 # Backups of single shares: off, encrypted (to the X25519 key below, 32 bytes in hex), or plaintext.
 VERTEX_BACKUP: str = env("VERTEX_BACKUP")
+VERTEX_BACKUP_DIRECTORY: str = env("VERTEX_BACKUP_DIRECTORY")
+VERTEX_BACKUP_DIRECTORY_UNCOPIED: bool = env("VERTEX_BACKUP_DIRECTORY_UNCOPIED")
 VERTEX_BACKUP_PUBLIC_KEY: str = env("VERTEX_BACKUP_PUBLIC_KEY")
 
 # --- operators ----------------------------------------------------------------------------------------------------

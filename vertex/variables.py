@@ -153,6 +153,11 @@ SETTINGS = {
     "VERTEX_BACKUP": optional(_BACKUPS, "off"),
     #: The X25519 public key used to encrypt share backups.
     "VERTEX_BACKUP_PUBLIC_KEY": optional(hex_key),
+    #: The directory in which workers keep an encrypted backup of every share. Set it for all processes.
+    "VERTEX_BACKUP_DIRECTORY": optional(path),
+    #: Declares that no snapshot or other copy of that directory exists or will be made. Without it, ledgers and
+    #: reports say that deleted backups may survive.
+    "VERTEX_BACKUP_DIRECTORY_UNCOPIED": optional(switch, False),
     #: Requires operators to have a passkey to make decisions.
     "VERTEX_PASSKEYS": Setting(switch, False),
     #: When off, only members of the `emergency` group can sign in without the OpenID provider.

@@ -5,7 +5,7 @@ import uuid
 from django.db import models
 from django.db.models import Q
 
-from audit.declarations import WHOLE_KEY
+from audit.declarations import WHOLE_KEY, FileState
 from mpc.identity import encode_keygen_id
 
 
@@ -20,6 +20,7 @@ class Holding(models.Model):
         SHARE = "share", "old share"
         PARKED = "parked", "parked share"
         BACKUP = "backup", "backup of a share"
+        AUTOMATIC = "automatic", "automatic backup"
         RESTORED = "restored", "share restored from a backup"
         EXPORT = "export", "whole key, exported"
         IMPORT = "import", "whole key, imported"
@@ -31,7 +32,8 @@ class Holding(models.Model):
         DUE = "due"  # a worker of this vertex must still declare that it exists
         DECLARED = "declared"
 
-    COPIES = (Kind.BACKUP, Kind.EXPORT, Kind.IMPORT)
+    BACKUPS = (Kind.BACKUP, Kind.AUTOMATIC)
+    COPIES = (*BACKUPS, Kind.EXPORT, Kind.IMPORT)
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     key_id = models.UUIDField()  # of this vertex's `Key`
@@ -42,7 +44,7 @@ class Holding(models.Model):
     is_old = models.BooleanField()  # false for the present generation, and for new shares that are waiting
     party = models.BinaryField(max_length=32)
     holder = models.CharField(max_length=64, db_default="", blank=True)  # the name of the party's vertex, once verified
-    kind = models.CharField(max_length=8, choices=Kind.choices)
+    kind = models.CharField(max_length=16, choices=Kind.choices)
     count = models.PositiveIntegerField(db_default=1)
     declaration = models.BinaryField(null=True)
     serial = models.BigIntegerField(db_default=-1)  # of the declaration
@@ -54,6 +56,8 @@ class Holding(models.Model):
     stated_at = models.DateTimeField(null=True)  # operators have stated a destruction, which a worker must still sign
     dispute = models.CharField(max_length=8, choices=Dispute.choices, db_default="", blank=True)
     key_absent = models.BooleanField(default=False, db_default=False)  # its data key was missing at the erasure
+    file_state = models.CharField(max_length=10, db_default="", default="", blank=True)  # a `FileState`, or empty
+    uncopied = models.BooleanField(default=False, db_default=False)  # its deleted file is in no snapshot
     changed_at = models.DateTimeField(null=True)  # the pause between two comparisons with peers grows from this time
     due_at = models.DateTimeField(null=True)  # the next comparison with peers
     compared = models.BooleanField(db_default=False)
@@ -91,6 +95,12 @@ class Holding(models.Model):
     def is_written_off(self) -> bool:
         """True if operators have recorded it as lost, stolen or refused. `audit.holdings.awaited` has the others."""
         return bool(self.lost_at or self.stolen_at or self.refused_at)
+
+    @property
+    def is_usable_backup(self) -> bool:
+        """True for a backup on which its key can rely. `audit.holdings.usable_backups` is the same as a query."""
+        is_intact = not (self.ended_at or self.is_written_off or self.stated_at or self.dispute)
+        return is_intact and (self.kind == self.Kind.BACKUP or self.file_state == FileState.READABLE)
 
     @property
     def label(self) -> str:

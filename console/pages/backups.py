@@ -1,4 +1,4 @@
-"""The pages on which operators decide about a share's backup, and download it."""
+"""The page about automatic backups and unrecoverable keys, and those on which operators get a manual backup."""
 
 from datetime import datetime
 from http import HTTPStatus
@@ -6,12 +6,15 @@ from typing import Any, cast
 from uuid import UUID
 
 from django.conf import settings
-from django.contrib import messages
+from django.contrib import admin, messages
 from django.core.exceptions import PermissionDenied
+from django.core.paginator import Paginator
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect, JsonResponse
+from django.template.response import TemplateResponse
 
 from audit.names import uuids_in
-from console.pages.decisions import DecisionPage
+from audit.services.people import PROPOSE
+from console.pages.decisions import DecisionPage, decision_url
 from console.toolkit.forms.decision import actor_of
 from keys import clock
 from keys.calls.answers import Answer
@@ -21,9 +24,37 @@ from keys.calls.sealed_secrets import AnswerKey
 from keys.exports.backup import DOWNLOAD, download_request
 from keys.exports.backup_decision import may_download
 from keys.models import KeyShare, Operation
+from reshare.backups.approval import backup_fault, valid_approval
+from reshare.backups.passes import APPROVAL, SUBJECT
+from reshare.backups.selectors import shares_to_back_up, shares_without_file
+from reshare.ledger.unrecoverable import ACCEPT_UNRECOVERABLE, ALL, unrecoverable_keys
 from reshare.orders import rescue
 from reshare.services.rescue_share import rescue_request
 from vertex.errors import ApiError
+
+_SHOWN = 50  # keys
+
+
+def backups_page(request: HttpRequest) -> HttpResponse:
+    """Show whether automatic backups work, and which keys could not be recovered."""
+    if not request.user.has_perms(["keys.view_keyshare", "audit.view_decision"]):
+        raise PermissionDenied
+    page = Paginator(unrecoverable_keys(), _SHOWN).get_page(request.GET.get("page"))
+    shares = shares_to_back_up().count()
+    context = {
+        "title": "Backups",
+        "approval": valid_approval(),
+        "fault": backup_fault(),
+        "shares": shares,
+        "written": shares - shares_without_file().count(),
+        "page": page,
+        "keys": [(share, decision_url(ACCEPT_UNRECOVERABLE.name, str(share.id))) for share in page],
+        "accepted": len(unrecoverable_keys(accepted=True)),
+        "may_propose": request.user.has_perm(PROPOSE),
+        "approve_url": decision_url(APPROVAL, SUBJECT),
+        "accept_all_url": decision_url(ACCEPT_UNRECOVERABLE.name, ALL),
+    }
+    return TemplateResponse(request, "console/backups.html", admin.site.each_context(request) | context)
 
 
 class BackupPage(DecisionPage):

@@ -31,6 +31,7 @@ from mpc.identity import encode_keygen_id
 from node.notices.subjects import companies
 from peers.kits.files import stored_kits
 from peers.models import Custodian, KitFile
+from reshare.backups.decisions import DELETE_FILES
 from reshare.ledger.decisions import DESTROYED, HOLDER
 from reshare.ledger.keystore_copies import KEYSTORE_UNCOPIED, keys_in_copies
 from reshare.ledger.kits import NOTICE, lapsing_kits, shares_with_kits
@@ -235,8 +236,8 @@ def _actions(rows: Collection[Holding], needed: Iterable[NeededShares]) -> dict[
     lost = {bytes(row.party) for row in rows if row.lost_at is not None}
     # The backup of a present share doesn't invite the record before its vertex is lost.
     is_offered = {row.place: row.id for row in rows if row.is_old or row.is_whole_key or bytes(row.party) in lost}
-    is_stealable = {row.place: row.id for row in rows if row.is_old or row.kind == Holding.Kind.BACKUP}
-    for kind in (DESTROYED, LOST, FOUND, REFUSED, STOLEN):
+    is_stealable = {row.place: row.id for row in rows if row.is_old or row.kind in Holding.BACKUPS}
+    for kind in (DESTROYED, DELETE_FILES, LOST, FOUND, REFUSED, STOLEN):
         listed = {LOST.name: is_offered, STOLEN.name: is_stealable}.get(kind.name, {row.place: row.id for row in rows})
         for row in kind.candidates().filter(origin__in={row.origin for row in rows}):
             if (pk := listed.get(row.place)) is not None:
@@ -258,6 +259,9 @@ def _actions_by_holder() -> Iterator[Action]:
     for group in DESTROYED.of_holders().values("holder").annotate(n=Count("pk")).filter(n__gt=1).order_by("holder"):
         title = f"Declare all {group['n']} old backups here destroyed"
         yield Action(title, decision_url(DESTROYED.name, HOLDER + group["holder"]))
+    for group in DELETE_FILES.of_holders().values("holder").annotate(n=Count("pk")).filter(n__gt=1).order_by("holder"):
+        title = f"Delete all {group['n']} old automatic backups here"
+        yield Action(title, decision_url(DELETE_FILES.name, HOLDER + group["holder"]))
     old = LOST.of_holders().filter(is_old=True).exclude(holder="").exclude(id__in=holdings.originals().values("id"))
     for group in old.values("holder").annotate(n=Count("gid", distinct=True)).filter(n__gt=1).order_by("holder"):
         yield Action(f"Record all at {group['holder']} as lost", decision_url(LOST.name, HOLDER + group["holder"]))

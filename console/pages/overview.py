@@ -44,6 +44,8 @@ from keys.selectors import public_key_hex
 from node.health import readiness
 from peers.alarms import UNFINISHED, alarming_peers
 from peers.renewal.progress import progress, running_renewal
+from reshare.backups.approval import backup_fault
+from reshare.ledger.unrecoverable import unrecoverable_keys
 from reshare.models import Reshare, ShareReport
 from reshare.orders.bulk_deletions import covered_items
 from reshare.orders.kept_backups import asked_reshares
@@ -139,6 +141,8 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
         "payments": Counter(status.state for status in unmined()),
         "losses": ledger.losses(),
         "lost_keys": lost_keys(),
+        "backup_fault": backup_fault(),
+        "unrecoverable": len(unrecoverable_keys()),
         "outdated": skipped.warnings_of(),
         "health": [*trouble.health(stopped=stop is not None, silent=work["silent"]), *_own_health(), *siem_health()],
         "signed": _signed(),

@@ -16,6 +16,7 @@ _ONE = {
     "share": "an old share of the key {}",
     "parked": "an unused share of the key {}",
     "backup": "all backups of one share of the key {}",
+    "automatic": "the automatic backup of one share of the key {}",
     "restored": "a restored share of the key {}",
     "export": "the exported private key of {}",
     "import": "the private key that was imported as {}",
@@ -32,6 +33,13 @@ def destroyed_summary(case: Case) -> Summary:
     return Summary(
         wish, "The signed statement can't be withdrawn.", warnings, _facts(case), _ids(case), replaces=_REPLACED
     )
+
+
+def delete_files_summary(case: Case) -> Summary:
+    """Return the summary of the order to delete automatic backups."""
+    wish = format_html("delete {}", _what(case))
+    warning = caution("These files may be the only way to recover a key.", "Check what each key survives without them.")
+    return Summary(wish, "A deleted file can't be made again.", [warning], _facts(case), _ids(case), replaces=_REPLACED)
 
 
 def uncopied_summary(case: Case) -> Summary:

@@ -4,8 +4,9 @@ from collections.abc import Iterator
 
 from django.utils.html import format_html
 
+from audit.risks import caution
 from console.summaries.words import key_text, policies_text
-from console.toolkit.wording.labels import Fact, joined, whole
+from console.toolkit.wording.labels import Fact, joined, quoted, whole
 from console.toolkit.wording.parties import parties_text, party_ids, party_label
 from console.toolkit.wording.summaries import Case, Summary
 
@@ -15,6 +16,31 @@ def backup_summary(case: Case) -> Summary:
     wish = format_html("make an encrypted backup of this vertex's share of {}", key_text(case))
     final = "The download can't be undone: erasing the share does not erase the file."
     return Summary(wish, final, facts=_backup_facts(case), replaces=["backup_key", "policies"])
+
+
+def automatic_backups_summary(case: Case) -> Summary:
+    """Return the summary of the decision that this vertex keeps a backup of every share in a directory."""
+    statement = case.statement
+    facts: list[Fact] = [("backup key", whole(statement["backup_key"])), ("directory", statement["directory"])]
+    warnings = []
+    if (earlier := statement.get("replaces")) is not None:
+        facts += [("earlier backup key", whole(earlier["backup_key"])), ("earlier directory", earlier["directory"])]
+        text = "Current files are written again. Those in an earlier directory stay there, and in the ledger."
+        warnings.append(caution(text, "If the directory is only unmounted, mount it instead."))
+    final = "Whoever has the backup key and a file can read that share."
+    wish = "keep an encrypted backup of every share in a directory"
+    return Summary(wish, final, warnings, facts, replaces=["backup_key", "directory", "replaces"])
+
+
+def unrecoverable_summary(case: Case) -> Summary:
+    """Return the summary of the decision that keys need no way of recovery."""
+    titles, number = case.statement["keys"], case.statement["number"]
+    keys = format_html("the key {}", quoted(titles[0])) if number == 1 else f"{number} keys"
+    facts: list[Fact] = [("key", quoted(title)) for title in titles]
+    if more := number - len(titles):
+        facts.append(("further", f"{more} more, listed on the “Backups” page"))
+    wish = format_html("accept that {} could not be recovered", keys)
+    return Summary(wish, "The funds of a lost key can't be recovered.", facts=facts, replaces=["keys", "number"])
 
 
 def rescue_summary(case: Case) -> Summary:

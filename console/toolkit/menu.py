@@ -11,7 +11,7 @@ ENTRIES: dict[str, dict[str, str]] = {
     "Overview": {_HOME: "Overview"},
     "Decisions": {"audit.Decision": "Decisions"},
     "Payments": {"payments": "Payments", "unmined_payments": "Unmined payments"},
-    "Keys": {"keys.KeyShare": "Keys", "peers.Custodian": "Recovery kits"},
+    "Keys": {"keys.KeyShare": "Keys", "backups": "Backups", "peers.Custodian": "Recovery kits"},
     "Reshares": {
         "changes": "Reshares",
         "audit.Deletion": "Old shares",

@@ -295,6 +295,22 @@ groups:
           summary: "{{ $labels.holder }} has an old backup, an unused share or a whole key of {{ $labels.vertex }}."
           description: It is listed on the Old shares page. Unless that page says to keep it, ask that company to destroy it and record this in its console.
           manual: docs/run/audit.md#what-could-still-sign
+      - alert: VertexShareBackupsFail
+        expr: max by (vertex) (vertex_automatic_backups_fault) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.vertex }} is not writing its automatic backups."
+          description: The console's Backups page has the cause.
+          manual: docs/run/recovery.md#when-a-backup-fails
+      - alert: VertexKeyUnrecoverable
+        expr: max by (vertex) (vertex_unrecoverable_keys) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Keys of {{ $labels.vertex }} could not be recovered if their vertices were lost."
+          description: Set up backups or a kit, or accept the risk on the console's Backups page.
+          manual: docs/run/recovery.md#back-up-every-share
       - alert: VertexRefreshOverdue
         expr: max by (vertex, cause) (vertex_overdue_refreshes) > 0
         for: 15m

@@ -113,7 +113,7 @@ def backup_export(operation_id: str) -> None:
                 for call, decision in use_permits([Permit.from_data(share, operation.arguments["permit"])]):
                     if call.is_operators_backup:
                         check_download(decision, share, operation.caller)
-                secret = {"key_share": _container(share, mode).text()}
+                secret = {"key_share": backup_of(share, mode).text()}
                 check_running()  # the journal would keep the declaration of a backup that is refused below
                 declare_copy(share, "backup")
             ShareExport.objects.create(share=share, caller=operation.caller, kind=f"backup, {mode}")
@@ -128,7 +128,8 @@ def backup_export(operation_id: str) -> None:
             operations.finish(operation_id=operation.id, error=api_error(error))
 
 
-def _container(share: KeyShare, mode: str) -> Container:
+def backup_of(share: KeyShare, mode: str) -> Container:
+    """Return a share's backup. The caller must declare it before it leaves this process."""
     content = encode(
         Content(
             identity=identity_open(share.identity).reveal(),

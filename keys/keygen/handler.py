@@ -20,6 +20,7 @@ from keys.receipts import receipts
 from keys.receipts.storage_proofs import is_keygen_receipt, issue_keygen_receipt, keygen_statement, stored_parties
 from keys.sessions.handler import ReplayedHandler
 from keys.sessions.lease import Lease
+from keys.shares.backup_requests import request_backups
 from keys.shares.copies import declare_copy
 from keys.shares.identities import identity_open
 from keys.shares.read_back import read_back
@@ -115,6 +116,7 @@ def keygen_advance(*, share: KeyShare, sid: bytes, operation_id: UUID | None) ->
             if operation_id:
                 operations.finish(operation_id=operation_id, result=result)
             data = {"gid": facts.gid.hex(), "public_key": facts.public_key.hex()}
+            request_backups(share.identity_id)
             audit.record(action="share.active", actor="system", subject=str(share.id), data=data)
     return True
 

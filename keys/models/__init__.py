@@ -1,6 +1,7 @@
 """Models for users, key shares and protocol sessions, with the constraints that keep them consistent."""
 
 from keys.models.addresses import NamedAddress
+from keys.models.backups import AcceptedRisk, BackupApproval
 from keys.models.boxes import BoxKey
 from keys.models.catch_up import FinishedCatchUp
 from keys.models.erasures import Erasure, ErasureClaim
@@ -16,8 +17,10 @@ from keys.models.shares import Key, KeyShare, PairState, PartyIdentity, Scheme, 
 from keys.models.webhooks import WebhookDelivery, WebhookEndpoint
 
 __all__ = [
+    "AcceptedRisk",
     "ApiKey",
     "ApiUser",
+    "BackupApproval",
     "BoxKey",
     "ConsoleSession",
     "CountedRequest",

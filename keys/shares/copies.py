@@ -16,11 +16,12 @@ from django.db.models import QuerySet
 from msgspec.structs import replace
 
 from audit import declarations
-from audit.declarations import MAX_COUNT, Declaration, Kind
+from audit.declarations import AUTOMATIC, MAX_COUNT, Declaration, FileState, FileStatement, Kind
 from audit.holdings import standing
 from audit.models import Holding
 from keys import clock
 from keys.models import KeyShare, PartyIdentity, ShareExport
+from keys.shares.file_statements import countersigned
 from keys.shares.holdings import Generation, Source, mark_absent, store_declaration, store_shares, store_unsigned
 from keys.shares.identities import identity_open
 from keys.shares.storage import ShareUnusable
@@ -71,6 +72,30 @@ def declare_copy(
                 party=me, gid=generation.gid, kind=kind, count=count, since=since, serial=_serial_after(last)
             )
         _declare(share.identity, generation, declared)
+
+
+def declare_file(identity: PartyIdentity, generation: Generation, state: FileState, *, count: int = 1) -> bytes:
+    """Declare the state of this party's automatic backup, and return the encoded declaration. Needs a transaction."""
+    last, now = _last_locked(identity, generation.gid, AUTOMATIC), int(clock.now().timestamp())
+    is_continued = last is not None and (last.destroyed_at is None or state.is_gone)
+    declared = Declaration(
+        party=bytes(identity.public),
+        gid=generation.gid,
+        kind=AUTOMATIC,
+        count=count,
+        since=last.since if last and is_continued else now,
+        destroyed_at=((last and last.destroyed_at) or now) if state.is_gone else None,
+        serial=_serial_after(last),
+        file=FileStatement(state, uncopied=state.is_gone and settings.VERTEX_BACKUP_DIRECTORY_UNCOPIED),
+    )
+    return _declare(identity, generation, countersigned(declared))
+
+
+def last_file_declaration(identity: PartyIdentity, gid: bytes) -> bytes | None:
+    """Return the journal's last declaration about this party's automatic backup of a generation, or None."""
+    me = bytes(identity.public)
+    record = read_record(record_name(me, gid, AUTOMATIC, me))
+    return None if record is None else record.declaration
 
 
 def record_rescue(share: KeyShare) -> None:
@@ -219,10 +244,11 @@ def _serial_after(last: Declaration | None) -> int:
     return max(int(clock.now().timestamp() * 1_000), last.serial + 1 if last else 1)
 
 
-def _declare(identity: PartyIdentity, generation: Generation, declared: Declaration) -> None:
+def _declare(identity: PartyIdentity, generation: Generation, declared: Declaration) -> bytes:
     encoded = declarations.issue(identity_open(identity), declared)
     declarations.parse(encoded)  # no record may enter the journal that the next start can't read
     if declared.kind != "parked":  # the keystore itself shows whether a parked share exists
         name = record_name(declared.signer, declared.gid, declared.kind, declared.party)
         keystore().journal.replace(name, msgspec.msgpack.encode(DeclarationRecord(encoded, generation.threshold)))
     store_declaration(generation, encoded, declared, source=Source.JOURNAL)
+    return encoded

@@ -1,11 +1,12 @@
 """The only writers of the ledger's shares and declarations. Callers verify signatures, and hold the transaction.
 
 A backup contains its party's identity key, so its reader can sign as that party. Therefore no received signature ends a
-holding of this vertex. Only the erasure of a share does, or a declaration from the journal.
+holding of this vertex. Only the erasure of a share does, or a declaration from the journal. A statement about an
+automatic backup counts only with the signature of the party's vertex.
 """
 
 from collections.abc import Collection, Mapping
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from enum import Enum, auto
 from typing import NamedTuple
 from uuid import UUID
@@ -15,12 +16,14 @@ from django.db import transaction
 from django.db.models import Exists, OuterRef, Q, QuerySet
 
 from audit import services as audit
-from audit.declarations import Declaration
-from audit.holdings import SHORTEST_PAUSE, standing
+from audit.declarations import Declaration, FileState
+from audit.holdings import SHORTEST_FILE_PAUSE, SHORTEST_PAUSE, standing
 from audit.models import Holding
 from keys import clock
 from keys.models import KeyShare, PartyIdentity
 from keys.shares import queries
+from keys.shares.backup_requests import request_backups
+from keys.shares.file_statements import vouching_holder
 from vertex.celery import TaskReference, enqueue
 
 DECLARE_TASK = TaskReference[()]()
@@ -65,6 +68,8 @@ def store_shares(
     queries.upsert_held_shares_later(
         generation, kind.value, replaces=provisional, since=since, ends=ends, stored=stored, pause=SHORTEST_PAUSE
     )
+    if kind == Holding.Kind.SHARE and all(ends.values()):
+        request_backups(generation.key_id)  # no further backup of this generation can appear
 
 
 def store_declaration(generation: Generation, encoded: bytes, declared: Declaration, *, source: Source) -> bool:
@@ -81,10 +86,18 @@ def store_declaration(generation: Generation, encoded: bytes, declared: Declarat
         ended_at=None if declared.destroyed_at is None else datetime.fromtimestamp(declared.destroyed_at, UTC),
         dispute=Holding.Dispute.DECLARED.value if declared.disputes and declared.destroyed_at is None else "",
     )
-    if source is Source.RECEIVED and not _admit(declared, row):
+    pause: timedelta | None = timedelta()
+    if declared.file is not None:
+        row.file_state, row.uncopied = declared.file.state.value, declared.file.uncopied
+        pause = SHORTEST_FILE_PAUSE if row.ended_at is None else None
+    if source is Source.RECEIVED:
+        is_admitted = _admit(declared, row) if declared.file is None else _admit_file(generation, declared, row)
+        if not is_admitted:
+            return False
+    if not queries.upsert_declared(generation, row, is_own=is_own, pause=pause):
         return False
-    if not queries.upsert_declared(generation, row, is_own=is_own):
-        return False
+    if source is Source.RECEIVED and row.file_state in (FileState.READABLE, FileState.UNWRITTEN):
+        request_backups(generation.key_id)  # it may be the evidence for which an old file waits
     subject = generation.origin.hex()
     data = {"party": row.keygen_id, "what": row.kind, "count": row.count, "declaration": encoded.hex()}
     if row.ended_at is not None:
@@ -131,7 +144,8 @@ def has_absent_shares() -> bool:
 
 def to_declare() -> QuerySet[Holding]:
     """Return the holdings whose stated destruction, or whose dispute, a worker must still sign."""
-    return standing().filter(Q(stated_at__isnull=False) | Q(dispute=Holding.Dispute.DUE))
+    due = standing().filter(Q(stated_at__isnull=False) | Q(dispute=Holding.Dispute.DUE))
+    return due.exclude(kind=Holding.Kind.AUTOMATIC)  # their files must be deleted first
 
 
 def request_declarations() -> None:
@@ -159,6 +173,18 @@ def _admit(declared: Declaration, row: Holding) -> bool:
         standing().filter(id=own.id).update(dispute=Holding.Dispute.DUE)
         transaction.on_commit(request_declarations, robust=True)
     return False
+
+
+def _admit_file(generation: Generation, declared: Declaration, row: Holding) -> bool:
+    """Return whether a received declaration about an automatic backup counts.
+
+    Without the signature of the party's vertex, it can only list a file of which the ledger knew nothing.
+    """
+    if (holder := vouching_holder(generation.key_id, declared)) is None:
+        row.serial, row.file_state, row.uncopied, row.dispute = 0, FileState.PENDING.value, False, ""
+        return declared.destroyed_at is None
+    row.holder = holder
+    return declared.serial - int(clock.now().timestamp() * 1_000) < _DESTRUCTION_AHEAD
 
 
 def _own_rows(party: bytes, gid: bytes, kind: str) -> QuerySet[Holding]:

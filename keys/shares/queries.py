@@ -1,7 +1,7 @@
 """The SQL for key shares, their states for oblivious transfers (`PairState`), and their holdings in the ledger."""
 
 from collections.abc import Collection, Mapping, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from functools import partial
 from typing import Any
 from uuid import UUID
@@ -173,23 +173,28 @@ def upsert_held_shares_later(
     execute_later(query, [*generation, replaces, kind, since, pause, list(ends), times, list(stored)])
 
 
-def upsert_declared(generation: Sequence[Any], row: Holding, *, is_own: bool) -> bool:
+def upsert_declared(
+    generation: Sequence[Any], row: Holding, *, is_own: bool, pause: timedelta | None = timedelta()
+) -> bool:
     """Store what a declaration or receipt states about a holding. Return False if a later statement is stored.
 
     Of two rows of which one has no declaration, the one that counts more copies holds. A declaration that `is_own`
     also replaces a destruction, and one from the future, because the journal alone knows this vertex's copies.
-    The backup of a new share is old if its generation is parked.
+    The backup of a new share is old if its generation is parked. The holding is due for a comparison after `pause`, or
+    never if that is None.
     """
     query = f"""
-        INSERT INTO audit_holding AS known ({_HOLDING}, count, declaration, serial, holder, dispute)
+        INSERT INTO audit_holding AS known
+               ({_HOLDING}, count, declaration, serial, holder, dispute, file_state, uncopied)
         VALUES (%s, %s, %s, %s, %s OR (%s = 'backup' AND EXISTS (
                     SELECT FROM audit_holding WHERE (key_id, gid, kind) = (%s, %s, 'parked') AND is_old)),
-                %s, %s, %s, %s, gen_random_uuid(), now(), now(), %s, %s, %s, %s, %s)
+                %s, %s, %s, %s, gen_random_uuid(), now(), now() + %s::interval, %s, %s, %s, %s, %s, %s, %s)
         ON CONFLICT (key_id, gid, party, kind) DO UPDATE
            SET since = excluded.since, ended_at = excluded.ended_at, count = excluded.count, stated_at = NULL,
                declaration = excluded.declaration, lost_at = NULL, stolen_at = NULL,
+               file_state = excluded.file_state, uncopied = excluded.uncopied,
                serial = CASE WHEN excluded.declaration IS NULL THEN known.serial ELSE excluded.serial END,
-               is_old = known.is_old OR excluded.is_old, changed_at = now(), due_at = now(),
+               is_old = known.is_old OR excluded.is_old, changed_at = now(), due_at = excluded.due_at,
                dispute = CASE WHEN excluded.ended_at IS NULL AND excluded.dispute = '' THEN known.dispute
                               ELSE excluded.dispute END
          WHERE CASE WHEN excluded.declaration IS NULL THEN known.count < excluded.count
@@ -201,5 +206,5 @@ def upsert_declared(generation: Sequence[Any], row: Holding, *, is_own: bool) ->
     """  # noqa: S608 - all parts are constants
     key_id, gid, *_ = generation
     held = row.party, row.kind, row.since, row.ended_at
-    declared = row.count, row.declaration, row.serial, row.holder, row.dispute
-    return bool(execute(query, [*generation, row.kind, key_id, gid, *held, *declared, is_own]))
+    declared = row.count, row.declaration, row.serial, row.holder, row.dispute, row.file_state, row.uncopied
+    return bool(execute(query, [*generation, row.kind, key_id, gid, *held, pause, *declared, is_own]))

@@ -44,6 +44,7 @@ SOURCES: tuple[tuple[str, Callable[[], Iterable[Metric]]], ...] = (
     ("database", work.refreshes),
     ("database", ledger.holdings),
     ("database", ledger.missing_shares),
+    ("database", ledger.recovery),
     ("database", ledger.erasures),
     ("database", work.decisions),
     ("database", work.unmined),

@@ -8,8 +8,10 @@ from audit.holdings import old_quorums, totals
 from audit.models import Holding, Kit
 from keys.erasures import alarms, snapshots
 from node.gauges.families import age, gauge, gauges
+from reshare.backups.approval import backup_fault
 from reshare.ledger.selectors import ledgers_with_missing_shares
 from reshare.ledger.survival import Condition
+from reshare.ledger.unrecoverable import unrecoverable_keys
 from vertex import metrics
 
 _LABELS = ["holder", "kind", "state"]
@@ -46,6 +48,15 @@ def missing_shares() -> Iterator[Metric]:
         "Keys with a current share missing at any holder, by the further losses that they survive",
         "survives",
         counts,
+    )
+
+
+def recovery() -> Iterator[Metric]:
+    """Yield the gauges of the keys that could not be recovered, and of automatic backups."""
+    keys = len(unrecoverable_keys())
+    yield gauge("vertex_unrecoverable_keys", "Keys without enough backups or a drilled kit, unless accepted", keys)
+    yield gauge(
+        "vertex_automatic_backups_fault", "1 if automatic backups fail or lack an approval", bool(backup_fault())
     )
 
 

@@ -25,6 +25,7 @@ from mpc.identity import encode_keygen_id
 from node.health import readiness
 from node.notices.notice import Notice, quoted
 from node.notices.subjects import companies, holders_concerned, key_of_payment, listed, situation_in_words
+from reshare.backups.approval import backup_fault
 from reshare.engine.alarms import HOLDING_ALARMS, missing_shares, suspended_shares
 from reshare.ledger.kits import lapsing_kits
 from reshare.ledger.selectors import ledgers_with_missing_shares
@@ -59,6 +60,7 @@ ALARMS = {
     "holder_silent": ("a holder has not proved its share, so a reshare is held", 5),
     "pair_state_missing": ("a new holder lacks a pair state, so a reshare is held", 0),
     "old_shares_lost": ("old shares are lost, so a key may depend on the new shares of a reshare", 0),
+    "backups": ("automatic backups are not being written", 5),
     "own_missing": ("shares are missing from this vertex's keystore and can't sign", 0),
     "current_missing": ("a holder reports that its current share is missing", 0),
 }
@@ -195,6 +197,8 @@ def _standing() -> Iterator[tuple[str, str, str]]:
         yield "disputed", bytes(gid).hex(), "audit/deletion/"
     if suspended_shares().exists():
         yield "suspended", "", ""
+    if backup_fault() is not None:
+        yield "backups", "", "backups/"
     if missing_shares().exists():
         yield "own_missing", "", ""
     for ledger in ledgers_with_missing_shares():  # each further missing share is a new alarm

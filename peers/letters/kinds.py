@@ -154,6 +154,8 @@ class LedgerEvidence(Letter, frozen=True, tag="accounts"):
 
     `attempts` has third digests, which include the open attempts. Only a letter with one gets those attempts in
     response, because a holder that sends none would erase its share without asking for proofs.
+
+    A letter with `backups` only announces these declarations about the sender's automatic backups.
     """
 
     turn: Annotated[int, Meta(ge=1)]
@@ -161,6 +163,7 @@ class LedgerEvidence(Letter, frozen=True, tag="accounts"):
     entries: Annotated[list[LedgerEntry], Meta(max_length=MAX_LISTED)] = []
     drill_days: Digests = {}
     attempts: Digests = {}
+    backups: Annotated[list[bytes], Meta(max_length=MAX_LISTED)] = []
 
 
 Content = (

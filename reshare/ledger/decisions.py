@@ -145,7 +145,8 @@ class CopiesDestroyed(HoldingDecision):
         is_original = Q(Exists(restored.exclude(erased_at=None)), id__in=originals().values("id"))
         is_unused = Q(Exists(restored), ~Exists(shares.filter(gid=OuterRef("gid"))), kind="parked", is_old=True)
         is_absent = Q(~Exists(shares.filter(gid=OuterRef("gid"), erased_at=None)), key_absent=True)
-        kinds = Q(kind__in=Holding.COPIES) | is_original | is_unused | is_absent
+        is_copy = Q(kind__in=Holding.COPIES) & ~Q(kind=Holding.Kind.AUTOMATIC)  # those have their own decision
+        kinds = is_copy | is_original | is_unused | is_absent
         # The statement about an old share also ends its party's `restored` holding, so that one must end first.
         copy = standing().filter(key_id=OuterRef("key_id"), gid=OuterRef("gid"), party=OuterRef("party"))
         must_wait = Q(Exists(copy.filter(kind=Holding.Kind.RESTORED)), kind=Holding.Kind.SHARE)

@@ -24,6 +24,7 @@ from keys.models import KeyShare, Statement
 from keys.receipts import receipts
 from keys.shares.kits import read_kits
 from mpc.hashing import TH
+from reshare.backups.replacement import backups_for_leavers
 from reshare.evidence import preimages
 from reshare.evidence.counting import attempt_of, rule_receipts
 from reshare.ledger.kits import StandingKit, with_drills
@@ -51,6 +52,7 @@ class LedgerEntry(msgspec.Struct, frozen=True, omit_defaults=True):
     dated_drills: _Signed = []
     drills_stored_on: _Days = {}  # by `KitDrill.id`
     reports: _Signed = []  # that a holder's share is missing or was found, until an attempt is complete
+    later_backups: _Signed = []  # declarations about the generation that has replaced `gid`, for a party that has left
     erasures: _Claims = []  # only in files, about any generation
 
 
@@ -133,6 +135,18 @@ class GenerationEvidence:
         return declarations_about(self.key_id, self.gid)
 
     @cached_property
+    def later_backups(self) -> list[bytes]:
+        """The evidence on which a party that has left deletes its automatic backup, while it still has one."""
+        files = [declared.party for declared in self._parsed.values() if declared.file and not declared.destroyed_at]
+        if not (files and self.facts.completed):
+            return []
+        return backups_for_leavers(self.decided[0], files)
+
+    @cached_property
+    def _parsed(self) -> dict[bytes, declarations.Declaration]:
+        return {encoded: declarations.parse(encoded) for encoded in self.declared}
+
+    @cached_property
     def kits(self) -> list[StandingKit]:
         """The key's kits. A replaced generation has only its own, because later ones would show leavers the quorum."""
         shares = KeyShare.objects.filter(identity=self.key_id).exclude(public_key=None)
@@ -151,10 +165,11 @@ class GenerationEvidence:
         }
         declared = {
             (declaration.gid, declaration.party, declaration.kind, declaration.serial)
-            for declaration in map(declarations.parse, self.declared)
+            for declaration in self._parsed.values()
         }
         kits = sorted((standing.kit.id, sorted(drill.id for drill in standing.drills)) for standing in self.kits)
-        return TH("account", msgspec.msgpack.encode([sorted(signed), sorted(declared), *kits])).hex()
+        later = ["later backups"] if self.later_backups else []
+        return TH("account", msgspec.msgpack.encode([sorted(signed), sorted(declared), *kits, *later])).hex()
 
     @cached_property
     def drill_days(self) -> str:
@@ -177,8 +192,11 @@ class GenerationEvidence:
         for row in [*self.decided, *(self._open if with_open else ())]:
             reports = [] if self.facts.completed else [bytes(report.message or b"") for report in signed_reports(row)]
             yield msgspec.structs.replace(_entry_of(row), reports=reports)
-        if self.declared:
-            yield LedgerEntry(self.gid, declarations=self.declared[: receipts.MAX_RECEIPTS])
+        # A vertex that doesn't know automatic backups refuses their entry, so the other declarations have their own.
+        if others := [encoded for encoded, declared in self._parsed.items() if declared.file is None]:
+            yield LedgerEntry(self.gid, declarations=others[: receipts.MAX_RECEIPTS])
+        if files := [encoded for encoded, declared in self._parsed.items() if declared.file is not None]:
+            yield LedgerEntry(self.gid, declarations=files[: receipts.MAX_RECEIPTS], later_backups=self.later_backups)
         for standing in self.kits:
             drills = standing.to_pass_on()
             yield LedgerEntry(

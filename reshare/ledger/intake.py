@@ -26,6 +26,7 @@ from mpc.errors import Malformed
 from mpc.kit.header import certified
 from mpc.shares import chain_code_hash
 from mpc.statements import ReshareStatement
+from reshare.backups.passes import take_later_backups
 from reshare.engine import holdings
 from reshare.engine.executor import advance
 from reshare.engine.losses import wake_lost
@@ -76,6 +77,8 @@ def take(entries: Sequence[LedgerEntry], *, actor: str) -> int:
     new = take_kits(named.union(*(entry.kits for entry in entries)))
     new += take_drills([drill for checked in verified for drill in checked.drills], actor=actor)
     new += sum(_store(checked, actor) for checked in _merged(verified))
+    for entry in entries:
+        take_later_backups(entry.gid, entry.later_backups)
     return new + take_claims([claim for entry in entries for claim in entry.erasures])
 
 

@@ -40,7 +40,7 @@ def _claims() -> Any:
 
 
 def _is_uncovered() -> Q:
-    """Return the condition for an erased share that its holder has not covered.
+    """Return the condition for an erased share or a deleted automatic backup that its holder has not covered.
 
     A party can have had two vertices, or a forger, so all its receipts or all its claims must agree.
     """
@@ -53,7 +53,8 @@ def _is_uncovered() -> Q:
     by_claim = Q(Exists(claims), ~Exists(claims.filter(covered_at__isnull=True)))
     # A new share that has ended without a declaration was never stored.
     was_stored = Q(kind=Holding.Kind.SHARE) | Q(kind=Holding.Kind.PARKED, declaration__isnull=False)
-    return Q(was_stored, ~by_receipt, ~by_claim, is_old=True, ended_at__isnull=False)
+    was_written = Q(kind=Holding.Kind.AUTOMATIC, uncopied=False)
+    return Q(Q(was_stored, ~by_receipt, ~by_claim) | was_written, is_old=True, ended_at__isnull=False)
 
 
 def uncovered_holdings(key_ids: Collection[UUID], later_keys: Mapping[UUID, UUID]) -> dict[UUID, list[Holding]]:

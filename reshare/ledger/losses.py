@@ -53,7 +53,7 @@ class VertexLost(HoldingDecision):
 
     def of_holders(self) -> QuerySet[Holding]:
         """Leave out whole keys and the backups of present shares, because people keep them outside the vertex."""
-        return self.candidates().exclude(kind__in=WHOLE_KEY).exclude(kind=Holding.Kind.BACKUP, is_old=False)
+        return self.candidates().exclude(kind__in=WHOLE_KEY).exclude(kind__in=Holding.BACKUPS, is_old=False)
 
     def holdings(self, subject: str, *, lock: bool) -> list[Holding]:
         if not subject.startswith(HOLDER):

@@ -136,6 +136,7 @@ def of_reshare_calls(statements: Statements) -> dict[str, list[Risk]]:
 def _warnings(changes: list[_Change], *, silent: str) -> dict[str, list[Risk]]:
     copies, whole = defaultdict[str, dict[str, str]](dict), set[str]()
     rows = standing().filter(origin__in=[bytes.fromhex(change.gid) for change in changes])
+    rows = rows.exclude(kind=Holding.Kind.AUTOMATIC)  # their vertices delete them
     for row in rows.filter(kind__in=(*Holding.COPIES, Holding.Kind.RESTORED)):
         if row.is_whole_key:
             whole.add(bytes(row.gid).hex())

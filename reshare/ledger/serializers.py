@@ -36,6 +36,7 @@ class HoldingAnswer(serializers.Serializer[Any]):
             share="A share, usually one that a reshare has replaced.",
             parked="A new share of a reshare that is open, aborted or superseded.",
             backup="Backups of one share.",
+            automatic="The file that a vertex keeps of its share in its backup directory.",
             restored="A share restored from this holder's backup.",
             export="The whole private key, received in an export.",
             stolen="A thief's copy of this holder's share. It stays listed for ever.",

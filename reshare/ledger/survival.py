@@ -78,7 +78,7 @@ def survival_of(
     """
     parties, threshold = set(map(bytes.fromhex, share.parties)), share.threshold or 0
     usable = [row for row in rows if not row.is_written_off and row.stated_at is None and not row.dispute]
-    backed_up = {bytes(row.party) for row in usable if row.kind == Holding.Kind.BACKUP}
+    backed_up = {bytes(row.party) for row in rows if row.is_usable_backup}
     restored = {bytes(row.party) for row in usable if row.kind == Holding.Kind.RESTORED}
     quorum = _Quorum(len(parties), threshold, backed_up, restored if share.scheme == Scheme.ECDSA else set(), by_kit)
     left, vertices = parties - lost_among(rows), defaultdict[str | bytes, set[bytes]](set)

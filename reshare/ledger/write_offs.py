@@ -38,7 +38,7 @@ class ShareStolen(HoldingDecision):
 
     def candidates(self) -> QuerySet[Holding]:
         """Leave out the shares in this vertex's keystore, because it must still erase them."""
-        kinds = Q(~IS_HERE, kind__in=SHARES) | Q(kind=Holding.Kind.BACKUP)
+        kinds = Q(~IS_HERE, kind__in=SHARES) | Q(kind__in=Holding.BACKUPS)
         return standing().filter(kinds, stolen_at=None)
 
     def holdings(self, subject: str, *, lock: bool) -> list[Holding]:

@@ -27,8 +27,8 @@ class BackupsDestroyed(DecisionKind):
     meaning = (
         "Destroy the backups of this vertex's old shares only while the console shows that the new holders have passed "
         "the check of their shares. Remember tapes, snapshots, mailboxes and the original keystore of any restored "
-        "share. This vertex will then sign a statement that they are destroyed, and confirm the deletion of its "
-        "remaining old shares."
+        "share, but leave automatic backups to the vertex. It will then sign a statement that they are destroyed, and "
+        "confirm the deletion of its remaining old shares."
     )
     done = "Destruction recorded. Back up the new shares once the reshare is complete."
     reject_title = "Keep the backups"

@@ -21,6 +21,7 @@ _KINDS = {
     "share": "old share",
     "parked": "parked share",
     "backup": "backup of a share",
+    "automatic": "automatic backup",
     "restored": "share restored from a backup",
     "export": "exported whole key",
     "import": "imported whole key",

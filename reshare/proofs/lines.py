@@ -22,7 +22,7 @@ MAX_RESHARES = 2_000  # of one proof that a vertex writes
 
 Hex = Annotated[str, Meta(pattern=r"\A[0-9a-f]*\Z")]
 Id = Annotated[str, Meta(pattern=r"\A[0-9a-f]{64}\Z")]
-Kind = Literal["share", "parked", "backup", "restored", "export", "import", "stolen"]
+Kind = Literal["share", "parked", "backup", "automatic", "restored", "export", "import", "stolen"]
 
 
 class NewerProof(Exception):

@@ -45,7 +45,7 @@ IDS = {name: encode_keygen_id(party) for name, party in PARTIES.items()}
 PUBLIC_KEY, RID, GID = b"\2" + b"\xab" * 32, b"\x11" * 32, b"\x22" * 32
 PAYEE = "0x" + "11" * 20
 OPERATOR = "operator:operator"
-BACKUPS = {"VERTEX_BACKUP": "encrypted", "VERTEX_BACKUP_PUBLIC_KEY": "5c" * 32}
+BACKUPS = {"VERTEX_BACKUP": "encrypted", "VERTEX_BACKUP_PUBLIC_KEY": "5c" * 32, "VERTEX_BACKUP_DIRECTORY": "/backups"}
 
 
 def hexes(names: str) -> list[str]:
@@ -270,6 +270,9 @@ MAKERS: dict[str, Callable[[KeyShare], Decision]] = {
     "remove_rule": _remove_rule,
     "refresh_schedule": _schedule,
     "share_backup": override_settings(**BACKUPS)(lambda key: asked("share_backup", key.id)),
+    "automatic_backups": override_settings(**BACKUPS)(lambda key: asked("automatic_backups", "vertex")),
+    "delete_backup_files": lambda key: asked("delete_backup_files", holding(key, "a", "automatic", b"\x55" * 32).id),
+    "accept_unrecoverable": lambda key: asked("accept_unrecoverable", "all"),
     "rescue": _rescue,
     "let_act": lambda key: asked("let_act", changed(key, suspended=KeyShare.RESTORED, policy=policy("Limits")).id),
     "speed_up_payment": lambda key: asked("speed_up_payment", payment(key).id),

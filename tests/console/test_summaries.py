@@ -111,6 +111,17 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
         "can't be undone",
         ["5c" * 32, "lost or erased beta and gamma"],
     ),
+    "automatic_backups": (
+        f"{OPERATOR} keep an encrypted backup of every share in a directory.",
+        "can read that share",
+        ["5c" * 32, "/backups"],
+    ),
+    "delete_backup_files": (
+        f"{OPERATOR} delete the automatic backup of one share of {KEY}.",
+        "can't be made again",
+        ["at alpha"],
+    ),
+    "accept_unrecoverable": (f"{OPERATOR} accept that {KEY} could not be recovered.", "can't be recovered", []),
     "let_act": (f"{OPERATOR} let this vertex's restored share of {KEY} sign again.", "can't be taken back", [LIMIT]),
     "copies_destroyed": (
         f"{OPERATOR} declare the destruction of all backups of one share of {KEY}.",
@@ -163,7 +174,7 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
 @pytest.fixture
 def key(operators: None, vertex: Any, settings: Settings, monkeypatch: pytest.MonkeyPatch) -> KeyShare:
     settings.VERTEX_NAME = "alpha"
-    settings.VERTEX_BACKUP, settings.VERTEX_BACKUP_PUBLIC_KEY = cases.BACKUPS.values()
+    settings.VERTEX_BACKUP, settings.VERTEX_BACKUP_PUBLIC_KEY, settings.VERTEX_BACKUP_DIRECTORY = cases.BACKUPS.values()
     monkeypatch.setattr(health.readiness, "failing", list)
     cases.learn_peers()
     return cases.new_key()

@@ -345,15 +345,41 @@ def test_question_about_copies_of_the_disk_needs_an_answer(
         assert f"VERTEX_KEYSTORE_UNCOPIED='{written}'" in (tmp_path / "alpha/worker.env").read_text()
 
 
+@pytest.mark.parametrize(
+    ("given", "refusal"),
+    [
+        (["--share-backups=/mnt/shares"], "--backup-key is missing"),
+        ([f"--backup-key={'5c' * 32}"], "--share-backups is missing"),
+        (["--share-backups=/mnt/a:b", f"--backup-key={'5c' * 32}"], "absolute path"),
+        (["--share-backups=/mnt/shares", "--backup-key=backup.key"], "32 bytes in hex"),
+    ],
+)
+def test_incomplete_options_for_share_backups_are_refused(
+    tmp_path: Path, access: Path, capsys: pytest.CaptureFixture[str], given: list[str], refusal: str
+) -> None:
+    options = ["--url=https://alpha.test", "--name=alpha", f"--relay={access}", "--operator=ann ben", "--copied"]
+    assert main(["vertex", str(tmp_path / "alpha"), *options, *given]) == 1
+    assert refusal in capsys.readouterr().err
+    assert not (tmp_path / "alpha").exists()
+
+
+BACKUP_ANSWERS = ["shares", "/mnt/shares", "", "5c" * 32]
+
+
 def test_questions_are_repeated_until_the_answer_is_valid(
     tmp_path: Path, access: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    answers = iter(["alpha.test", "https://alpha.test", "", str(access), "", "ann", "ann ben", "", "no"])
+    answers = iter(
+        ["alpha.test", "https://alpha.test", "", str(access), "", "ann", "ann ben", "", "no", *BACKUP_ANSWERS]
+    )
     monkeypatch.setattr("builtins.input", lambda _question: next(answers))
     monkeypatch.setattr("sys.stdin.isatty", lambda: True, raising=False)
     assert main(["vertex", str(tmp_path / "alpha")]) == 0
     assert next(answers, None) is None
     assert "VERTEX_NAME='alpha'" in (tmp_path / "alpha/vertex.env").read_text()
+    assert "VERTEX_BACKUP_DIRECTORY='/share-backups'" in (tmp_path / "alpha/vertex.env").read_text()
+    assert f"VERTEX_BACKUP_PUBLIC_KEY='{'5c' * 32}'" in (tmp_path / "alpha/vertex.env").read_text()
+    assert "SHARE_BACKUPS='/mnt/shares'" in (tmp_path / "alpha/.env").read_text()
     assert "VERTEX_KEYSTORE_UNCOPIED='1'" in (tmp_path / "alpha/worker.env").read_text()
 
 

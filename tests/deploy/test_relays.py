@@ -76,7 +76,7 @@ def test_new_vertex_gets_each_relays_key_and_certificate(alpha):
 
 
 def test_questions_take_further_relays_until_the_answer_is_empty(monkeypatch, capsys):
-    answers = iter(["", file("one"), file("one", "beta"), "one/.env", f'"{file("two")}"', "", ""])
+    answers = iter(["", file("one"), file("one", "beta"), "one/.env", f'"{file("two")}"', "", "", ""])
     monkeypatch.setattr("builtins.input", lambda _question: next(answers))
     monkeypatch.setattr("sys.stdin.isatty", lambda: True, raising=False)
     assert init(NEW) == 0

@@ -12,7 +12,7 @@ ORDER = """
     keys_protocolsession reshare_reshare reshare_movedkey peers_plannedkey audit_holding
     reshare_proofchallenge reshare_sharereport reshare_responsecount
     audit_kitdrill audit_kit requests_of_key peers_signingrequest keys_lostperiod keys_finishedcatchup keys_stop
-    keys_namedaddress audit_decision peers_awaiteddecision reshare_sharingorder
+    keys_namedaddress keys_backupapproval keys_acceptedrisk audit_decision peers_awaiteddecision reshare_sharingorder
     keys_operator keys_passkey keys_operation peers_activity peers_refreshtry
     peers_custodian peers_removedcustodian peers_custodianchallenge peers_kitfile
     wallets_account keys_partyname keys_keyaddress keys_webhookdelivery keys_webhookendpoint

@@ -129,6 +129,8 @@ CASES = [
     *gauge("VertexOldQuorum", "vertex_old_quorums", good=0, bad=1),
     *gauge("VertexCopiesRemain", COPY, good=23 * HOUR, bad=25 * HOUR, holder="b"),
     quiet("VertexCopiesRemain", "for a backup of a present share", {COPY.replace("due", "present"): "999999x30"}),
+    *gauge("VertexShareBackupsFail", "vertex_automatic_backups_fault", good=0, bad=1),
+    *gauge("VertexKeyUnrecoverable", "vertex_unrecoverable_keys", good=0, bad=1),
     *gauge("VertexReshareHung", 'vertex_alarms{alarm="hung"}', good=0, bad=1),
     *gauge("VertexEquivocation", 'vertex_alarms{alarm="two_faces"}', good=0, bad=1),
     *gauge("VertexForgedStatement", 'vertex_alarms{alarm="unsigned_receipt"}', good=0, bad=1),

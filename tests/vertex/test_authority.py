@@ -71,6 +71,9 @@ DECIDED_AT_THE_CONSOLE = {
 }
 # Kinds of decisions that no route of the API proposes. A peer's letter asks for `new_key` too.
 AT_THE_CONSOLE = {
+    "automatic_backups",
+    "delete_backup_files",
+    "accept_unrecoverable",
     "peers",
     "rescue",
     "backups_destroyed",
@@ -103,6 +106,7 @@ COMMANDS = {
     "stop",
 }
 READING_COMMANDS = {
+    "backup_list",
     "audit_export",
     "audit_heads",
     "audit_verify",

@@ -65,50 +65,87 @@ class BackupKeys:
         file = options.backup_passphrase_file
         self.read = cache(partial(read_backup_key, passphrase_file=file, option="--backup-passphrase-file"))
 
+    def read_all(self) -> None:
+        """Read the keys now, so that a wrong passphrase isn't asked for again with each file. Raise InputError."""
+        for path in self.paths:
+            self.read(path)
+
+
+def files_in(directory: Path) -> list[Path]:
+    """Return the backups in a directory. Hidden files are its marker and unfinished writes. Raise InputError."""
+    try:
+        return sorted(path for path in directory.iterdir() if path.suffix == ".backup" and path.name[0] != ".")
+    except OSError as error:
+        raise InputError(f"{directory} can't be read as a directory: {error.strerror}") from error
+
+
+def _given_files(options: Namespace) -> list[Path]:
+    """Return the files that the arguments name, with those in their directories."""
+    found = [file for path in options.backups for file in (files_in(path) if path.is_dir() else [path])]
+    if not found:
+        raise InputError(f"{options.backups[0]} has no backups")
+    return found
+
+
+def read_backup(path: Path, keys: BackupKeys, *, encrypted_only: bool = False) -> Backup:
+    """Return the checked share in a file. Raise InputError."""
+    text, name = read_input(path), name_of(path)
+    backup = _opened(text, name, keys)[1]
+    if encrypted_only and Container.parse(backup_in(text, name)).kind == "plaintext":
+        raise InputError(f"{name} is not encrypted")
+    return backup
+
 
 def check(options: Namespace) -> Iterator[str]:
     """Check each backup's share against its public key, and yield its public facts."""
     backup_keys = BackupKeys(options)
-    for path in options.backups:
+    for path in _given_files(options):
         content, backup = _opened(read_input(path), name_of(path), backup_keys)
         yield f"{backup}, made {content.time:%Y-%m-%d %H:%M} UTC"
 
 
 def open_backups(options: Namespace) -> Iterator[str]:
-    """Write the shares of backups, sealed to the recovering machine."""
+    """Write the shares of backups, sealed to the recovering machine. One damaged file doesn't hold up the others."""
     machine, backup_keys, blocks = confirmed_machine(options), BackupKeys(options), []
-    for path in options.backups:
-        content, backup = _opened(read_input(path), name_of(path), backup_keys)
-        sealed = seal(machine, encode(SentShare(content.generation, content.share)), _PURPOSE)
-        blocks.append(block(SHARE, sealed, backup=str(backup), machine=fingerprint(machine)))
-        yield str(backup)
+    unreadable: list[str] = []
+    backup_keys.read_all()
+    for path in _given_files(options):
+        with _faults_into(unreadable):
+            content, backup = _opened(read_input(path), name_of(path), backup_keys)
+            sealed = seal(machine, encode(SentShare(content.generation, content.share)), _PURPOSE)
+            blocks.append(block(SHARE, sealed, backup=str(backup), machine=fingerprint(machine)))
+            yield str(backup)
+    if not blocks:
+        raise InputError("\n".join(unreadable))
     write_new(options.out, "".join(blocks), secret=False)
+    yield from (f"NOT included: {cause}" for cause in unreadable)
     yield f"Take {options.out} to the machine {fingerprint(machine)}. Only that machine can read it."
 
 
 def recover(options: Namespace) -> Iterator[str]:
-    """Write each key of which the files have shares. One generation of each must reach its threshold."""
+    """Write each key of which the files have enough shares of one generation. Then raise InputError for the others."""
     output, by_key, keys = Output.of(options), defaultdict(list), []
     machine = read_key(options.key, options.passphrase_file) if options.key else None
     backup_keys = BackupKeys(options)
     unreadable: list[str] = []
-    for path in options.backups:
+    refusals: list[str] = []
+    backup_keys.read_all()
+    for path in _given_files(options):
         with _faults_into(unreadable):
             for backup in _backups_at(path, machine, backup_keys, unreadable):
                 by_key[backup.share.scheme, backup.share.public_key].append(backup)
-    if not by_key:
-        raise InputError("\n".join(unreadable))
     for backups in by_key.values():
-        try:
+        with _faults_into(refusals):
             used = _one_generation(backups)
-        except InputError as error:
-            raise InputError("\n".join([str(error), *unreadable])) from None
-        yield from (
-            f"Not used, because it is from a different generation: {backup}" for backup in backups if backup not in used
-        )
-        keys.append(_combined(used))
+            keys.append(_combined(used))
+            others = (backup for backup in backups if backup not in used)
+            yield from (f"Not used, because it is from a different generation: {backup}" for backup in others)
+    if not keys:
+        raise InputError("\n".join(["no key was written", *refusals, *unreadable]))
     yield from output.write(keys)
     yield from left_out(unreadable)
+    if refusals:
+        raise InputError("\n".join([f"only {len(keys)} of {len(by_key)} keys were written", *refusals]))
 
 
 def _one_generation(backups: Sequence[Backup]) -> list[Backup]:
@@ -136,7 +173,7 @@ def _combined(backups: Sequence[Backup]) -> WholeKey:
 
 
 def _refusal(cause: str, backups: Sequence[Backup]) -> InputError:
-    return InputError("\n".join([f"no key was written: {cause}", *map(str, backups)]))
+    return InputError("\n".join([f"{cause}:", *map(str, backups)]))
 
 
 @contextmanager

@@ -11,7 +11,7 @@ from vertex_input.inputs import STANDARD_INPUT
 from mpc.schemes import SCHEMES
 from server.core_dumps import forbid_core_dumps
 from transactions.bitcoin.addresses import NETWORKS
-from vertex.kits import backups, key_files, outputs, pieces, signing, verifying
+from vertex.kits import backups, directory_check, key_files, outputs, pieces, signing, verifying
 from vertex.standalone import Failed, run
 
 Action = Callable[[Namespace], Iterator[str]]
@@ -98,6 +98,12 @@ def _parser(prog: str) -> ArgumentParser:
 
     add("check-backup", backups.check, "Check share backups, and print the key and party of each.", _backups)
     subparser = add(
+        "check-directory", directory_check.check, "Check a vertex's automatic backups, without assembling any key."
+    )
+    subparser.add_argument("directory", type=Path, help="the backup directory")
+    _backup_keys(subparser)
+    subparser.add_argument("--list", **_FILE, help="output of `vertex backup_list`, to find missing and outdated files")
+    subparser = add(
         "open-backup", backups.open_backups, "Seal the shares in backups to the recovering machine.", _backups, _to
     )
     subparser.add_argument("--out", **_FILE, required=True, help="new file for the sealed shares")
@@ -144,8 +150,12 @@ def _to(parser: ArgumentParser) -> None:
 
 def _backups(parser: ArgumentParser) -> None:
     parser.add_argument(
-        "backups", type=Path, nargs="+", help="files that each contain a backup or the full API response"
+        "backups", type=Path, nargs="+", help="backup directories, or files with a backup or the full API response"
     )
+    _backup_keys(parser)
+
+
+def _backup_keys(parser: ArgumentParser) -> None:
     parser.add_argument("--backup-key", **_FILE, **_REPEATED, help="key for decrypting the backups; can be repeated")
     parser.add_argument(
         "--backup-passphrase-file",

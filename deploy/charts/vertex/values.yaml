@@ -64,6 +64,10 @@ keystore:
     size: 10Gi
     shared: false # true: all workers run on one node and share the volume, so there may be several
 
+# An existing claim for automatic backups of shares, outside the keystore's storage (docs/run/recovery.md). All workers
+# mount it. It needs VERTEX_BACKUP and VERTEX_BACKUP_PUBLIC_KEY in `settings`.
+shareBackupsClaim: ""
+
 web:
   replicas: 2
   resources: { requests: { cpu: 250m, memory: 256Mi }, limits: { memory: 2Gi } }

@@ -147,9 +147,23 @@ def test_migration_without_first_operators_only_migrates_and_tests_the_passwords
     assert render("pkcs11").container("migrate")["command"] == ["sh", "-c", script]
 
 
+def test_only_workers_mount_the_share_backups_but_every_process_knows_their_directory():
+    settings = {"VERTEX_BACKUP": "encrypted", "VERTEX_BACKUP_PUBLIC_KEY": "5c" * 32}
+    release = render("vault", yaml.safe_dump({"shareBackupsClaim": "offsite", "settings": settings}))
+    for process in ("worker", "web", "listen"):
+        container = release.container(process)
+        assert {"name": "VERTEX_BACKUP_DIRECTORY", "value": "/share-backups"} in container["env"]
+        is_mounted = {"name": "share-backups", "mountPath": "/share-backups"} in container["volumeMounts"]
+        assert is_mounted == (process == "worker")
+    assert {"name": "share-backups", "persistentVolumeClaim": {"claimName": "offsite"}} in release.pods["worker"][
+        "spec"
+    ]["volumes"]
+
+
 def test_every_setting_has_its_place_in_a_chart():
     """If this fails, add the new setting to values.schema.json, and a secret also to files.yaml and values.yaml."""
     from_values = {"VERTEX_NAME", "VERTEX_PUBLIC_URL", "VERTEX_RELAY_URL", "VERTEX_KEYSTORE", "VERTEX_KEYSTORE_KIND"}
+    from_values |= {"VERTEX_BACKUP_DIRECTORY"}
     refused = {"VERTEX_DEBUG", "VERTEX_INSECURE_HTTP", "VERTEX_BUNDLED_RELAY", "VERTEX_STATIC_ROOT"}
     refused |= {"VERTEX_TPM", "VERTEX_TPM_UNCOPIED", "VERTEX_ROTATE_ROOT_KEY_EVERY"}  # a pod can move to another TPM
     for chart, settings in (("vertex", SETTINGS), ("relay", relay_settings.SETTINGS)):

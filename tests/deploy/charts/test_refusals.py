@@ -16,6 +16,12 @@ REFUSED = {
     "replicas as a word": ("least", "worker: {replicas: two}", "/worker/replicas"),
     "no worker": ("least", "worker: {replicas: 0}", "/worker/replicas"),
     "misspelt kind": ("least", "keystore: {kind: Vault}", "/keystore/kind"),
+    "backups without a key": ("least", "shareBackupsClaim: offsite", "backups need a key"),
+    "backups on the keystore's volume": (
+        "least",
+        "{shareBackupsClaim: alpha-keystore, settings: {VERTEX_BACKUP: encrypted, VERTEX_BACKUP_PUBLIC_KEY: 5c}}",
+        "lost with the keystore",
+    ),
     "no volume": ("least", "keystore: {volume: {storageClass: ''}}", "needs one volume"),
     "two volumes": ("least", "keystore: {volume: {existingClaim: disk}}", "needs one volume"),
     "volume beside Vault": ("vault", "keystore: {volume: {existingClaim: disk}}", "would not use keystore.volume"),

@@ -48,12 +48,16 @@ from vertex.liveness import set_reconciled
 from vertex.postgres.pool import Pool
 
 NAMES = "abcd"
+NO_DIRECTORY = {"VERTEX_BACKUP": "plaintext", "VERTEX_BACKUP_PUBLIC_KEY": "", "VERTEX_BACKUP_DIRECTORY": ""}
 TASKS = (
     "reshare.advance",
     "reshare.agreed",
+    "reshare.backup_sweep",
+    "reshare.backups",
     "reshare.declare",
     "reshare.delete",
     "reshare.journal_kit",
+    "reshare.later_backups",
     "peers.ledger",
     "peers.ledger_backlog",
     "peers.erasure_claims",
@@ -101,11 +105,15 @@ class Sites:
     cards: dict = field(default_factory=dict)
     letters: list = field(default_factory=list)
     tasks: dict = field(default_factory=dict)
+    own_settings: dict = field(default_factory=dict)  # those about backups, of the vertices that have a directory
 
     def become(self, name):
         use_database(*self.databases[name])
         settings.VERTEX_NAME, settings.VERTEX_KEYSTORE = name, self.keystores[name]
         settings.VERTEX_KEYSTORE_KIND = self.keystore_kinds.get(name, "files")
+        if self.own_settings:
+            for setting, value in self.own_settings.get(name, NO_DIRECTORY).items():
+                setattr(settings, setting, value)
         opening._read_settings.cache_clear()
         self.vertex.tasks = self.tasks[name]
 

@@ -17,6 +17,7 @@ from mpc.wire import decode, encode
 from reshare.ledger import kits
 from reshare.ledger.entries import GenerationEvidence, LedgerEntry
 from reshare.ledger.intake import take
+from reshare.ledger.unrecoverable import unrecoverable_keys
 from tests.audit.console import client_of
 from tests.console.cases import GID, learn_peers, new_key
 from tests.console.pages import visible
@@ -83,6 +84,7 @@ def test_kit_protects_while_enough_custodians_have_drilled_within_a_year(key, ad
         add(number, age=age)
         shown = admin.call(f"GET /keys/{key.id}/ledger").json()
         assert (shown["kits"][0]["protects"], shown["survives"]["by_kit"]) == (protects, protects), (number, age)
+        assert bool(unrecoverable_keys()) != protects, (number, age)
         overview = visible(browser.get("/console/"))
         assert ("new drills" in overview, warning in overview) == (bool(warning), True), (number, age)
         assert [sum("new drills" in text for _, text in queued()) for _ in range(2)] == [mails, 0], (number, age)

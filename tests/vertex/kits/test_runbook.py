@@ -18,7 +18,8 @@ def test_offline_commands_of_the_runbook_give_the_key(vertex, settings, tmp_path
         shutil.copy(source, tmp_path / name)
     settings.VERTEX_BACKUP, settings.VERTEX_BACKUP_PUBLIC_KEY = "encrypted", new_backup_key(tmp_path / "backup.key")
     for party, name in zip(parties, "ab", strict=True):
-        (tmp_path / f"{name}.backup").write_text(json.dumps(export(vertex, party)))
+        (tmp_path / f"{name}-backups").mkdir()
+        (tmp_path / f"{name}-backups/share.backup").write_text(json.dumps(export(vertex, party)))
     with reader.part("All vertices are lost"):
         reader.type()
     for title, share in {"With a kit": key, "With backups of shares": parties[0].share}.items():

@@ -84,6 +84,9 @@ def test_each_variable_reaches_its_setting():
     for name in ("VERTEX_MASTER_KEY_COMMAND", "VERTEX_MASTER_KEY_OTHER_COMMAND"):  # they exclude the plain keys
         text, meant = given.pop(name)
         assert load(**{name: text})[name] == meant
+    directory, meant = given.pop("VERTEX_BACKUP_DIRECTORY")  # it needs encryption, and can't contain the keystore
+    backups = {"VERTEX_BACKUP": "encrypted", "VERTEX_BACKUP_PUBLIC_KEY": given["VERTEX_BACKUP_PUBLIC_KEY"][0]}
+    assert load(**backups, VERTEX_BACKUP_DIRECTORY=directory)["VERTEX_BACKUP_DIRECTORY"] == meant
     loaded = load(**{name: text for name, (text, _) in given.items()})
     assert loaded["DATABASES"]["default"]["NAME"] == given.pop("DATABASE_URL")[1]["NAME"]
     for name, (_, meant) in given.items():

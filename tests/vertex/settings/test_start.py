@@ -86,6 +86,12 @@ REFUSED = {
     "only a comment": ({"VERTEX_ADMIN_TOKEN": "# generate this with openssl rand -hex 32"}, "contains a comment"),
     "a sentinel": ({"REDIS_URL": "sentinel://a:26379"}, "Sentinel"),
     "backups without a key": ({"VERTEX_BACKUP": "encrypted", "VERTEX_MASTER_KEY": KEY}, "_PUBLIC_KEY is not set"),
+    "a directory without encryption": ({"VERTEX_BACKUP_DIRECTORY": "/backups"}, "must be encrypted"),
+    "the keystore among the backups": (
+        {"VERTEX_BACKUP": "encrypted", "VERTEX_BACKUP_PUBLIC_KEY": KEY}
+        | {"VERTEX_BACKUP_DIRECTORY": "/data", "VERTEX_KEYSTORE": "/data/keystore"},
+        "must be on another disk",
+    ),
     "plain backups with a key": ({"VERTEX_BACKUP": "plaintext", "VERTEX_BACKUP_PUBLIC_KEY": KEY}, "nothing is encr"),
     "one token for both": ({"VERTEX_ADMIN_TOKEN": SECRET, "VERTEX_METRICS_TOKEN": SECRET}, "is the same as"),
     "an unused HSM": ({"VERTEX_PKCS11_MODULE": "/a.so", "VERTEX_MASTER_KEY": KEY}, "VERTEX_KEYSTORE_KIND is not"),

@@ -18,8 +18,9 @@ def reader(tmp_path: Path) -> Iterator[Reader]:
     reader = Reader(tmp_path)
     with ExitStack() as stack:
         servers = stack.enter_context(closing(open_servers(without_embedded_servers(), tmpfs=True)))
-        with reader.part("Back up a share"):
+        with reader.part("Create a backup key"):
             settings = {"VERTEX_BACKUP": "encrypted", "VERTEX_BACKUP_PUBLIC_KEY": reader.type().strip()}
+        with reader.part("Back up a share"):
             reader.cluster = stack.enter_context(Companies(3, tmp_path / "run", servers=servers, settings=settings))
             reader.cluster.accept_cards("ab", "ac", "ba", "bc", "ca", "cb")
             reader.cluster.people("a").set_default_policy()

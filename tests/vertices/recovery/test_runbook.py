@@ -141,6 +141,9 @@ def test_key_outlives_two_reshares_and_the_loss_of_all_vertices(reader: Reader) 
     with reader.part("Back up with the client"):
         reader.type(fails=True)
         reader.type()
+    for name in "ab":
+        (reader.folder / f"{name}-backups").mkdir()
+        shutil.move(reader.folder / f"{name}.backup", reader.folder / f"{name}-backups")
     for vertex in (lost := list(cluster.vertices)):
         cluster.destroy_vertex(vertex.name)
 

@@ -68,6 +68,7 @@ labels:
 {{/*
 The template of a pod. It also takes `command`, `settings`, and `grace` (seconds from SIGTERM to SIGKILL).
 A server has a `port`, a `job` has no probes, and the owner of a keystore's volume has its `claim`.
+A worker may have a `backupsClaim`.
 `prepare` is a command that runs first, with that volume and without secrets. `hasAccount` gives the pod the
 service account of the same name, and the `accountLabels`.
 
@@ -178,6 +179,9 @@ spec:
         {{- if .claim }}
         - { name: keystore, mountPath: /keystore }
         {{- end }}
+        {{- if .backupsClaim }}
+        - { name: share-backups, mountPath: /share-backups }
+        {{- end }}
   volumes:
     - name: secrets
       projected:
@@ -191,6 +195,10 @@ spec:
       emptyDir: { medium: Memory, sizeLimit: 256Mi }
     {{- with .claim }}
     - name: keystore
+      persistentVolumeClaim: { claimName: {{ toJson . }} }
+    {{- end }}
+    {{- with .backupsClaim }}
+    - name: share-backups
       persistentVolumeClaim: { claimName: {{ toJson . }} }
     {{- end }}
 {{- end }}

@@ -50,6 +50,15 @@
   {{- end }}
 {{- end }}
 
+{{- with .Values.shareBackupsClaim }}
+  {{- if not (and (eq (toString $.Values.settings.VERTEX_BACKUP) "encrypted") $.Values.settings.VERTEX_BACKUP_PUBLIC_KEY) }}
+    {{- fail "backups need a key: set VERTEX_BACKUP to encrypted, and VERTEX_BACKUP_PUBLIC_KEY, in settings" }}
+  {{- end }}
+  {{- if eq . ($keystore.volume.existingClaim | default (print $.Release.Name "-keystore")) }}
+    {{- fail "the backups would be lost with the keystore: give shareBackupsClaim another volume" }}
+  {{- end }}
+{{- end }}
+
 {{- if and $files.siem_header (not $files.siem_url) }}
   {{- fail "no event would reach the SIEM: set files.siem_url as well as files.siem_header" }}
 {{- end }}

@@ -3,6 +3,7 @@
 {{- $worker := dict "root" . "process" "worker" "grace" 35 "settings" $settings }}
 {{- $_ := set $worker "command" (list "vertex" "worker") }}
 {{- $_ := set $worker "egress" (concat .Values.networkPolicy.servers .Values.networkPolicy.outside .Values.networkPolicy.keystore) }}
+{{- $_ := set $worker "backupsClaim" .Values.shareBackupsClaim }}
 {{- if ne $keystore.kind "vault" }}
   {{- $_ := set $worker "claim" ($keystore.volume.existingClaim | default (print .Release.Name "-keystore")) }}
   {{- /* A directory in the volume, because the group may write the volume's root. */}}

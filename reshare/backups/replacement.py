@@ -1,0 +1,123 @@
+"""The rule for deleting an old automatic backup. Without an order of operators, a file goes in only two cases.
+
+1. A later generation has its threshold of files, each read back and signed for by its holder's vertex.
+2. The file's generation never had that many, and this holder has its new file or has left the key.
+
+Both need evidence, so a lost letter only keeps a file longer. For the second, a holder counts as having a backup until
+its DELETED receipt has arrived. That carries its declarations, which are made before any write.
+"""
+
+from collections.abc import Collection, Iterable
+from contextlib import suppress
+from typing import NamedTuple
+from uuid import UUID
+
+from audit import declarations
+from audit.declarations import FileState
+from audit.models import Holding
+from keys.models import KeyShare
+from keys.shares.file_statements import vouching_holder
+from reshare.models import Reshare
+
+# A file that was deleted as replaced stands for the files of a still later generation.
+_VOUCHED = (FileState.READABLE, FileState.REPLACED)
+
+
+class _Later(NamedTuple):
+    """The generations that follow one share at this vertex. `has_left` is true if it is no holder of the last."""
+
+    shares: list[KeyShare]
+    has_left: bool
+
+
+def reason_to_delete(key_id: UUID, gid: bytes, generation: int, readable: Collection[bytes]) -> FileState | None:
+    """Return the state in which this party's file of a generation may be deleted, or None if it must stay.
+
+    `readable` has the `gid` of each own file that the caller has just read back.
+    """
+    later = _later_than(key_id, generation)
+    if not (later.shares or later.has_left):
+        return None
+    rows = list(Holding.objects.filter(gid__in=[gid, *(share.gid for share in later.shares)]).defer("declaration"))
+    for share in later.shares:
+        if len(_vouched_files(rows, bytes(share.gid or b""), share.parties)) >= (share.threshold or 1):
+            return FileState.REPLACED
+    has_new_file = any(bytes(share.gid or b"") in readable for share in later.shares)
+    if (has_new_file or later.has_left) and _never_had_threshold(key_id, gid, rows):
+        return FileState.DELETED
+    return None
+
+
+def _later_than(key_id: UUID, generation: int) -> _Later:
+    """Return the shares that became active after one of this `Key`. The vertex may have gone on as another party."""
+    activated = KeyShare.objects.exclude(activated_at=None).defer("sealed_share")
+    shares = list(activated.filter(identity=key_id, generation__gt=generation))
+    if any(share.state in KeyShare.SIGNING for share in shares) or (departure := departure_of(key_id)) is None:
+        return _Later(shares, has_left=False)
+    joined = list(KeyShare.objects.filter(gid=departure.new_gid).values_list("identity", "generation"))
+    for other_key, first in joined:
+        shares += activated.filter(identity=other_key, generation__gte=first)
+    return _Later(shares, has_left=not joined)
+
+
+def departure_of(key_id: UUID) -> Reshare | None:
+    """Return the complete reshare in which the party of this `Key` has left it, or None."""
+    complete = Reshare.objects.filter(identity=key_id, new_share=None).exclude(completed_at=None).exclude(new_gid=None)
+    rows = complete.select_related("identity").defer("hellos")
+    return next((row for row in rows if bytes(row.identity.public).hex() not in row.new_parties), None)
+
+
+def _vouched_files(rows: Iterable[Holding], gid: bytes, parties: Collection[str]) -> list[Holding]:
+    """Return the files of a generation that count towards its threshold. Each `Key` may have a row about a file."""
+    files = [row for row in rows if (bytes(row.gid), row.kind) == (gid, Holding.Kind.AUTOMATIC)]
+    doubted = {bytes(row.party) for row in files if row.is_written_off or row.stated_at or row.dispute}
+    newest = {bytes(row.party): row for row in sorted(files, key=lambda row: row.serial)}
+    return [
+        row
+        for party, row in newest.items()
+        if row.file_state in _VOUCHED and party not in doubted and party.hex() in parties
+    ]
+
+
+def _never_had_threshold(key_id: UUID, gid: bytes, rows: Collection[Holding]) -> bool:
+    """Return whether too many holders have erased their shares without a backup for the generation to have enough."""
+    share = KeyShare.objects.filter(identity=key_id, gid=gid).only("threshold", "parties").first()
+    if share is None or share.threshold is None:
+        return False
+    own = [row for row in rows if (row.key_id, bytes(row.gid)) == (key_id, gid)]
+    erased = {bytes(row.party).hex() for row in own if row.kind == Holding.Kind.SHARE and row.ended_at is not None}
+    backed_up = {bytes(row.party).hex() for row in own if _may_have_counted(row)}
+    return len(set(share.parties) - (erased - backed_up)) < share.threshold
+
+
+def _may_have_counted(row: Holding) -> bool:
+    if row.kind == Holding.Kind.AUTOMATIC:
+        return row.file_state != FileState.UNWRITTEN
+    return row.kind == Holding.Kind.BACKUP and row.ended_at is None
+
+
+def backups_for_leavers(complete: Reshare, with_files: Iterable[bytes]) -> list[bytes]:
+    """Return the declarations that show a leaver that a reshare's new shares have their threshold of files.
+
+    Return none unless they do, and one of the old parties `with_files` has left.
+    """
+    if all(party.hex() in complete.new_parties for party in with_files):
+        return []
+    gid = bytes(complete.new_gid or b"")
+    files = _vouched_files(Holding.objects.filter(gid=gid, kind=Holding.Kind.AUTOMATIC), gid, complete.new_parties)
+    return [bytes(row.declaration or b"") for row in files] if len(files) >= complete.new_threshold else []
+
+
+def proves_replacement(key_id: UUID, encoded: Iterable[bytes]) -> bool:
+    """Return whether `backups_for_leavers` are valid for a `Key` that this vertex has left."""
+    if (departure := departure_of(key_id)) is None:
+        return False
+    parties = set()
+    for each in encoded:
+        with suppress(declarations.BadDeclaration):
+            declared = declarations.parse(each)
+            is_new = declared.gid == bytes(departure.new_gid or b"") and declared.party.hex() in departure.new_parties
+            is_vouched = declared.file is not None and declared.file.state in _VOUCHED
+            if is_new and is_vouched and vouching_holder(key_id, declared) is not None:
+                parties.add(declared.party)
+    return len(parties) >= departure.new_threshold
