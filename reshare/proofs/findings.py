@@ -18,7 +18,7 @@ from reshare.proofs.forgeries import Signers
 from reshare.proofs.lines import Kind
 from reshare.proofs.shares_left import deletions_of, erased_at, parties_with_new_shares
 
-Doubt = Literal["absent", "restored", "unsigned"]  # why a DELETED receipt has not ended a share
+Doubt = Literal["absent", "new_card", "restored", "unsigned"]  # why a DELETED receipt has not ended a share
 Place = tuple[bytes, bytes, str]  # party, gid and kind
 _NO_THRESHOLD = 1 << 16  # of a generation that only a ledger names
 
@@ -64,11 +64,11 @@ class Remnant:
         return self.party, self.gid, self.kind
 
 
-def remnants_of(key: KeyEvidence) -> dict[Place, Remnant]:
+def remnants_of(key: KeyEvidence, signers: Signers) -> dict[Place, Remnant]:
     """Return all that exists or has existed of a key, besides its present shares."""
     replaced = {attempt.statement.old.gid for attempt in key.completed}
     activated = {attempt.statement.gid_new for attempt in key.completed}
-    found = {remnant.place: remnant for remnant in (*_old_shares(key), *_parked_shares(key))}
+    found = {remnant.place: remnant for remnant in (*_old_shares(key, signers), *_parked_shares(key))}
     # Of two declarations with one serial, the one without a destruction holds.
     for declared in sorted(key.declarations, key=_rank):
         if declared.kind != "parked" or declared.gid not in activated | replaced:
@@ -128,16 +128,16 @@ def _deletions(key: KeyEvidence) -> list[receipts.Receipt]:
     ]
 
 
-def _old_shares(key: KeyEvidence) -> Iterator[Remnant]:
+def _old_shares(key: KeyEvidence, signers: Signers) -> Iterator[Remnant]:
     """Yield the replaced shares, and then the erased ones again. A party may have erased for another attempt."""
     for attempt in key.completed:
         yield from (Remnant(party, attempt.statement.old.gid, "share") for party in attempt.statement.old.identities)
-    yield from sorted(_deleted_shares(key), key=lambda share: (not share.exists, share.doubt is None))
+    yield from sorted(_deleted_shares(key, signers), key=lambda share: (not share.exists, share.doubt is None))
 
 
-def _deleted_shares(key: KeyEvidence) -> Iterator[Remnant]:
+def _deleted_shares(key: KeyEvidence, signers: Signers) -> Iterator[Remnant]:
     """Yield what each DELETED receipt proves about the original share, together with a later statement about it."""
-    signers, replaced = Signers(key), {attempt.statement.old.gid for attempt in key.completed}
+    replaced = {attempt.statement.old.gid for attempt in key.completed}
     last = {(declared.party, declared.gid, declared.kind): declared for declared in sorted(key.declarations, key=_rank)}
     deletions = _deletions(key)
     for attempt in key.attempts.values():
@@ -145,11 +145,13 @@ def _deleted_shares(key: KeyEvidence) -> Iterator[Remnant]:
         for deletion in deletions_of(old.gid, old.identities, _receipts(attempt)):
             party, is_unsigned = deletion.party, signers.is_unsigned(attempt, deletion)
             expected, stated = signers.expected(attempt, party), last.get((party, old.gid, "restored"))
-            doubt: Doubt = "restored" if is_about_copy(deletion) and not is_unsigned else "unsigned"
+            doubt: Doubt = "unsigned" if is_unsigned else "restored" if is_about_copy(deletion) else "new_card"
             if is_about_absent(deletion, deletions) and not is_unsigned:
                 doubt = "absent"
             if erases_original(deletion, expected) and not is_unsigned and doubt != "absent":
-                yield Remnant(party, old.gid, "share", exists=False, ended_at=erased_at(deletion))
+                # The file may lack the reshare that shows the former card, and still have the new card's statement.
+                vouched = doubt if stated and expected and original_ended_by(stated) == expected else None
+                yield Remnant(party, old.gid, "share", exists=False, ended_at=erased_at(deletion), doubt=vouched)
             elif stated and original_ended_by(stated) in {expected, *signers.vertices_of(attempt, party)} - {None}:
                 yield Remnant(party, old.gid, "share", exists=False, ended_at=_declared(stated).ended_at, doubt=doubt)
             elif old.gid in replaced:

@@ -1,5 +1,7 @@
 """The receipts in a proof that lack the signature of their party's vertex, although that vertex has signed before."""
 
+from collections.abc import Mapping
+
 from keys.receipts.signed import DELETED, STORED, Receipt
 from keys.receipts.signers import first_signers, signer_of
 from reshare.proofs import outcomes
@@ -10,10 +12,11 @@ class Signers:
     """The vertices that must sign each attempt's receipts.
 
     Only earlier signatures count, so that an upgrade looks like no forgery. The order follows from the signed
-    generations, because the file's times are only claimed.
+    generations, because the file's times are only claimed. `cards` has the names on the reader's cards, by digits.
     """
 
-    def __init__(self, key: KeyEvidence) -> None:
+    def __init__(self, key: KeyEvidence, cards: Mapping[str, str]) -> None:
+        self._cards = cards
         self._making = {attempt.statement.gid_new: attempt for attempt in key.completed}
         self._vertices = key.vertices()
 
@@ -25,13 +28,20 @@ class Signers:
         return (first_signers(first) | first_signers(stored)).get(party)
 
     def vertices_of(self, attempt: VerifiedAttempt, party: bytes) -> set[str]:
-        """Return the vertices that may sign for a party. It has several after a restore.
+        """Return the vertices that may sign for a party. It has several after a restore or a renewal.
 
         Another holder's vertex is none of them, because that company may only have read the party's backup.
         """
         own = self._vertices[party]
-        others = (self._vertices[other] for other in attempt.parties if self._vertices[other] != own)
-        return own.difference(*others)
+        holders = (other for other in attempt.parties if not self._succeeds(attempt, other, party))
+        return own.difference(*(self._vertices[other] for other in holders if self._vertices[other] != own))
+
+    def _succeeds(self, attempt: VerifiedAttempt, joining: bytes, party: bytes) -> bool:
+        """Return whether a party joins in the place of another, and the reader's cards give both the same name."""
+        about = attempt.statement
+        names = {self._cards.get(vertex) for vertex in self._vertices[joining] | self._vertices[party]}
+        has_one_name = len(names) == 1 and None not in names
+        return has_one_name and joining not in about.old.identities and party not in about.new_identities
 
     def is_unsigned(self, attempt: VerifiedAttempt, receipt: Receipt) -> bool:
         """Return whether a receipt may be forged. A new vertex with an outcome is checked against the cards instead."""

@@ -30,6 +30,7 @@ _KINDS = {
 _WRITE_OFFS = {"lost": "as lost", "stolen": "as stolen", "refused": "as refused by its holder"}
 _DOUBTS = {
     "absent": "its data key was missing when it had to be erased",
+    "new_card": "the vertex that stored it has not signed the erasure, and its new card has not vouched for that",
     "restored": "a copy restored from a backup was erased, but the original was not",
     "unsigned": "the vertex that stored it has not signed the erasure",
 }
@@ -51,12 +52,13 @@ class KeyReport:
     def __init__(self, key: KeyEvidence, cards: Cards) -> None:
         self.key, self.names = key, ReportNames(key, cards)
         self.title = f"{claimed(key.name)} {key.public_key[:12]}"
-        self._remnants, self._signers = remnants_of(key), Signers(key)
+        self._signers = Signers(key, cards)
+        self._remnants = remnants_of(key, self._signers)
         self._in_order = sorted(
             self._remnants.values(), key=lambda remnant: (self.names.of(remnant.party), remnant.place)
         )
         self.standing = [remnant for remnant in self._in_order if remnant.exists]
-        self.coverage = Coverage(key)
+        self.coverage = Coverage(key, self._signers)
         self.in_copies = self.coverage.quorums(self._in_order)  # the erased shares that could still help to sign
         self._replaced = Counter(attempt.statement.old.gid for attempt in key.completed)
         self._gaps = gaps_in(key, self.names)
@@ -170,7 +172,8 @@ class KeyReport:
     def kit_blocks(self) -> Iterator[Block]:
         """Yield a table of custodians for each recovery kit."""
         moves = [attempt.statement for attempt in self.key.completed]
-        left = {party for move in moves for party in move.old.identities if party not in move.new_identities}
+        changes = [({*move.old.identities}, {*move.new_identities}) for move in moves]
+        left = {party for old, new in changes if not self._only_renews(old - new, new - old) for party in old - new}
         for kit_id, header in sorted(self.key.kits.items()):
             owners = {
                 party: self.names.of(party) + (", which has left" if party in left else "") for party in header.parties
@@ -189,9 +192,9 @@ class KeyReport:
         blocks = []
         for attempt in sorted(self.key.attempts.values(), key=lambda attempt: attempt.time):
             blocks += [self._attempt(attempt), *EvidenceReport(attempt, self.names).blocks()]
-        # The statement about an absent share has the kind `restored`. The table of its reshare shows it.
-        absent = {(share.party, share.gid, "restored") for share in self._in_order if share.doubt == "absent"}
-        ended = [each for each in self._in_order if not (each.exists or each.kind == "share" or each.place in absent)]
+        # The statement about an original has the kind `restored`, also without a copy. Its reshare's table shows it.
+        stated = {(each.party, each.gid, "restored") for each in self._in_order if each.doubt in ("absent", "new_card")}
+        ended = [each for each in self._in_order if not (each.exists or each.kind == "share" or each.place in stated)]
         if rows := [
             (self.names.of(remnant.party), _what(remnant), short(remnant.gid), when(remnant.ended_at))
             for remnant in ended
@@ -208,6 +211,8 @@ class KeyReport:
         change = f"From {about.old.t} of {listed(old)} to {about.new_t} of {listed(new)}."
         if attempt.is_refresh:
             change = f"The quorum stays {about.new_t} of {listed(new)}."
+        elif attempt.is_complete and self._only_renews(old - new, new - old):
+            change += f" No company left or joined, but {listed(new - old)} got a new party."
         elif attempt.is_complete:
             change += f" Left: {listed(old - new)}. Joined: {listed(new - old)}."
         else:
@@ -224,6 +229,11 @@ class KeyReport:
         ]
         title = f"{'Refresh' if attempt.is_refresh else 'Reshare'} {short(about.rid)}: {state}"
         return Block(title, [change, generations], ("Vertex", "Part", "Decision", "Old share"), rows)
+
+    def _only_renews(self, leaving: set[bytes], joining: set[bytes]) -> bool:
+        """Return whether cards show that the same companies have these parties."""
+        is_proven = all(map(self.names.is_proven, leaving | joining))
+        return bool(joining) and is_proven and self.names.listed(leaving) == self.names.listed(joining)
 
     def _old_share(self, attempt: VerifiedAttempt, party: bytes) -> str:
         old = attempt.statement.old

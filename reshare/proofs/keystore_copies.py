@@ -25,14 +25,14 @@ class Coverage:
     `erased` are the shares with a DELETED receipt, and `claims` has each share's newest valid claim by its signer.
     """
 
-    def __init__(self, key: KeyEvidence) -> None:
+    def __init__(self, key: KeyEvidence, signers: Signers) -> None:
         self.erased: list[Share] = []
         self._storers = defaultdict[Share, set[str]](set)
         self._erasers = defaultdict[Share, set[str]](set)
         self._declarers = defaultdict[Share, set[str | None]](set)
         self._origins = {attempt.statement.gid_new: attempt.statement.old.gid for attempt in key.attempts.values()}
         self._replaced = {attempt.statement.old.gid for attempt in key.completed}
-        self._read_receipts(key)
+        self._read_receipts(key, signers)
         self.claims = defaultdict[Share, dict[str, Claim]](dict)
         bound = key.vertices()
         for claim in sorted(key.erasures or (), key=lambda claim: claim.at):
@@ -42,8 +42,7 @@ class Coverage:
             if (signer := claim.signer()) is not None and signer in vertices:
                 self.claims[share][signer] = claim
 
-    def _read_receipts(self, key: KeyEvidence) -> None:
-        signers = Signers(key)
+    def _read_receipts(self, key: KeyEvidence, signers: Signers) -> None:
         for attempt in key.attempts.values():
             for party, stated in attempt.parties.items():
                 old, new = (attempt.statement.old.gid, party), (attempt.statement.gid_new, party)

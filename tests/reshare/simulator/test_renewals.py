@@ -15,6 +15,10 @@ from peers.models import Plan
 from peers.renewal.progress import progress
 from peers.renewal.steps import _store_moves
 from reshare.models import Reshare
+from reshare.proofs.rendering import as_lines
+from reshare.selectors import reshare_detail
+from reshare.services.proof_scopes import scope_of
+from reshare.services.write_proof import proof_of, report_about
 from tests.peers.made import new_keys
 from tests.reshare.simulator.runner import Ending
 from tests.reshare.simulator.steps import parse
@@ -67,6 +71,20 @@ def test_the_vertex_gets_a_new_party_and_nothing_old_is_left(simulator, holders)
         world.enter(name)
         assert list(Holding.objects.filter(ended_at=None).values_list("kind", flat=True)) == ["stolen"]
         assert {(tuple(row.unsigned), tuple(row.alarms)) for row in Reshare.objects.all()} == {((), ())}
+
+
+@pytest.mark.parametrize("earlier", ["refresh", pytest.param("", marks=long)])
+def test_proofs_and_pages_show_a_renewal_as_one(simulator, earlier):
+    precaution = ASKED.replace("renew at=a", "renew at=a stolen=0")
+    world = play(simulator, f"create_keys holders=ab\n{earlier}\n{WAIT}{precaution}{FINISH}")
+    for name in "ab":
+        world.enter(name)
+        report = report_about(proof_of(scope_of()))
+        text = "\n".join(as_lines(report))
+        assert "No company left or joined, but a got a new party." in text
+        assert [word for word in ("FORGED", "DISPUTED", "MAY STILL", "restored") if word in text] == [], text
+        for row in Reshare.objects.exclude(moved=None):
+            assert [each["old_share"] for each in reshare_detail(row)["old_holders"]] == ["erased"] * 2
 
 
 @long
