@@ -2,6 +2,7 @@
 
 import secrets
 from collections.abc import Mapping
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
@@ -19,7 +20,7 @@ from audit.services import DecisionKind, OperatorAnswer, Question
 from keys import clock
 from keys.accounts.queries import lock_api_keys_of
 from keys.accounts.tokens import token_digest
-from keys.models import ApiKey, ApiUser, KeyShare, Operator, WebhookEndpoint
+from keys.models import ApiKey, ApiUser, KeyShare, Operation, Operator, WebhookEndpoint
 from keys.notifications.webhooks.endpoints import endpoints_disable
 from keys.policies.waiting import end_sessions_of_token
 from keys.signals import user_retired
@@ -196,42 +197,71 @@ def _issue(
     return key, token
 
 
+@dataclass(frozen=True)
+class Revocation:
+    """The pending operations that a revocation ends, unless they have already taken effect, and those that it keeps."""
+
+    ended_operations: list[UUID]
+    kept_operations: list[UUID]
+
+
 @transaction.atomic
-def api_key_revoke(*, api_key: str, user_id: UUID | None = None, actor: str, caller: str = "") -> None:
+def api_key_revoke(*, api_key: str, user_id: UUID | None = None, actor: str, caller: str = "") -> Revocation:
     """Revoke a token and all tokens that were made with it. `api_key`: the token, or its public part (before the `_`).
 
     The token that makes this call (`caller`) stays valid even if it was made with the revoked one. So a user can
-    make a new token with the old one, then revoke the old one with the new one. Such a rotation
-    keeps the old token's webhooks, and any other revocation disables them.
+    make a new token with the old one, then revoke the old one with the new one. Such a rotation keeps the old token's
+    pending requests and webhooks until the new one is revoked. Any other revocation ends them.
     """
+    key = _revocable(api_key, user_id)
+    if key.user_id is not None:  # an operator's token makes no further ones
+        lock_api_keys_of(key.user_id)
+    family = [key.public_id]
+    for member_id in family:  # the loop also visits the ids that it appends
+        made = ApiKey.objects.filter(issued_to=MADE_WITH + member_id).exclude(public_id=caller)
+        family += made.values_list("public_id", flat=True)
+    lock_against_releases(Q(public_id__in=family) | Q(replaced_by__in=family))
+    revoked = list(ApiKey.objects.filter(public_id__in=family, revoked_at=None).values_list("public_id", flat=True))
+    is_rotation = ApiKey.objects.filter(public_id=caller, revoked_at=None, created_at__gt=key.created_at).exists()
+    kept = _with_replaced([key.public_id]) if is_rotation and key.public_id in revoked else []
+    ended = [public_id for public_id in _with_replaced(revoked) if public_id not in kept]
+    ApiKey.objects.filter(public_id__in=revoked).update(revoked_at=timezone.now())
+    ApiKey.objects.filter(public_id__in=kept).update(replaced_by=caller)
+    ApiKey.objects.filter(public_id__in=ended).update(replaced_by="")
+    with audit.recorded_last():  # write events last, as signing does, to avoid deadlocks
+        for public_id in sorted(revoked, key=family.index):
+            audit.record(action="api_key.revoked", actor=actor, subject=public_id, data={})
+        for public_id in ended:
+            end_sessions_of_token(public_id)
+        endpoints_disable(WebhookEndpoint.objects.filter(token__in=ended), actor=actor)
+    return Revocation(ended_operations=_pending_operations(ended), kept_operations=_pending_operations(kept))
+
+
+def _revocable(api_key: str, user_id: UUID | None) -> ApiKey:
+    """Return the token that `api_key_revoke` is asked to revoke. Raise ApiError if it is unknown or revoked."""
     public_id, _, secret = api_key.partition("_")
-    keys = ApiKey.objects.filter(public_id=public_id, revoked_at=None)
+    keys = ApiKey.objects.filter(public_id=public_id)
     if secret:
         keys = keys.filter(digest=token_digest(api_key))
     if user_id is not None:
         keys = keys.filter(user_id=user_id)
     key = get_or_refuse(keys, "api_key_not_found", "there is no such API key")
-    if key.user_id is not None:  # an operator's token makes no further ones
-        lock_api_keys_of(key.user_id)
-    family = [public_id]
-    for member_id in family:  # the loop also visits the ids that it appends
-        made = ApiKey.objects.filter(issued_to=MADE_WITH + member_id).exclude(public_id=caller)
-        family += made.values_list("public_id", flat=True)
-    lock_against_releases(Q(public_id__in=family))
-    with audit.recorded_last():  # write events last, as signing does, to avoid deadlocks
-        for member_id in family:
-            if ApiKey.objects.filter(public_id=member_id, revoked_at=None).update(revoked_at=timezone.now()):
-                end_sessions_of_token(member_id)
-                audit.record(action="api_key.revoked", actor=actor, subject=member_id, data={})
-        _settle_webhooks(key, family, actor=actor, caller=caller)
+    if key.revoked_at is not None:
+        text = f"this API key was already revoked at {key.revoked_at:%Y-%m-%d %H:%M} UTC"
+        if key.replaced_by:
+            text += f", and replaced by {key.replaced_by}. Its requests and webhooks go on until that key is revoked"
+        raise ApiError("api_key_not_found", text)
+    return key
 
 
-def _settle_webhooks(revoked: ApiKey, family: list[str], *, actor: str, caller: str) -> None:
-    """Disable the webhooks of revoked tokens, unless their user has replaced `revoked` with the newer `caller`."""
-    newer = ApiKey.objects.filter(public_id=caller, revoked_at=None, created_at__gt=revoked.created_at)
-    if newer.exists():
-        WebhookEndpoint.objects.filter(token=revoked.public_id).update(token=caller)
-    endpoints_disable(WebhookEndpoint.objects.filter(token__in=family), actor=actor)
+def _with_replaced(public_ids: list[str]) -> list[str]:
+    """Return these tokens, and the tokens that they have replaced in rotations."""
+    return [*public_ids, *ApiKey.objects.filter(replaced_by__in=public_ids).values_list("public_id", flat=True)]
+
+
+def _pending_operations(public_ids: list[str]) -> list[UUID]:
+    pending = Operation.objects.filter(token__in=public_ids, state=Operation.State.PENDING, parent=None)
+    return list(pending.order_by("created_at").values_list("id", flat=True))
 
 
 def lock_against_releases(condition: Q) -> None:
@@ -262,5 +292,6 @@ def _retire(user: ApiUser, actor: str) -> None:
     user.name, user.retired_at = shortened(user.name, MAX_NAME - len(suffix)) + suffix, timezone.now()
     user.save(update_fields=["name", "retired_at"])
     user.api_keys.filter(revoked_at=None).update(revoked_at=user.retired_at)
+    user.api_keys.update(replaced_by="")
     endpoints_disable(user.webhooks.all(), actor=actor)
     user_retired.send(sender=ApiUser, user=user, actor=actor)

@@ -9,6 +9,8 @@ from enum import StrEnum
 class ErrorCode(StrEnum):
     """A value of `err_code`."""
 
+    #: The request has ended because the API key that made it was revoked or has expired.
+    API_KEY_REVOKED = "api_key_revoked"
     #: The request needs an approval from operators or a rule server. The message says which.
     APPROVAL_REQUIRED = "approval_required"
     #: The request was cancelled.

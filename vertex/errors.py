@@ -24,6 +24,7 @@ from vertex.outages import cause_of_outage
 
 M = TypeVar("M", bound=Model)
 R = TypeVar("R", bound=HttpResponse)
+S = TypeVar("S", int, int | None)
 logger = structlog.get_logger(__name__)
 
 RETRY_AFTER = 2  # seconds after which a client may repeat a call, by default
@@ -107,6 +108,19 @@ class ApiError(Exception):
         if self.status == status.HTTP_401_UNAUTHORIZED:
             return {"WWW-Authenticate": "Bearer"}
         return {} if self.retry_after is None else {"Retry-After": str(self.retry_after)}
+
+
+def for_valid_caller(status_code: S, body: Any) -> tuple[S | int, Any]:
+    """Return a stored status and body for a caller whose own token is valid.
+
+    Clients take `access_denied` for a fault of their token, but here it is why an earlier request has ended.
+    """
+    if isinstance(body, list):  # the items of a batch
+        items = [item | {"Error": for_valid_caller(0, item["Error"])[1]} if "Error" in item else item for item in body]
+        return status_code, items
+    if isinstance(body, dict) and body.get("err_type") == "access_denied":
+        return ERROR_STATUS["executor_result"], body | {"err_type": "executor_result"}
+    return status_code, body
 
 
 def get_or_refuse(rows: QuerySet[M], err_type: str, message: str, **conditions: Any) -> M:

@@ -181,7 +181,8 @@ PREFER = OpenApiParameter(
     str,
     OpenApiParameter.HEADER,
     description="Send `respond-async` to get 202 immediately, with a `Location` to poll. `wait=<seconds>` sets the "
-    "timeout. To send both, separate them with a comma.",
+    "timeout, but doesn't shorten a request that goes on after its response to wait for operators. "
+    "`expires-in=<seconds>` limits any request. Separate several with commas.",
 )
 IDEMPOTENCY_KEY = OpenApiParameter(
     "Idempotency-Key",

@@ -8,8 +8,10 @@ from vertex.postgres.rows import execute, execute_later, fetch
 from vertex.queries import row_queue
 
 _API_KEYS_LOCK = 0x746F_6B73  # the first half of the number of the lock of a user's API keys
-# The condition in SQL under which a token is valid.
-_VALID = "revoked_at IS NULL AND (expires_at IS NULL OR expires_at > statement_timestamp())"
+_UNEXPIRED = "(expires_at IS NULL OR expires_at > statement_timestamp())"
+# The conditions in SQL under which a token can make a request, and under which its earlier requests go on.
+_VALID = f"revoked_at IS NULL AND {_UNEXPIRED}"
+IN_FORCE = f"(revoked_at IS NULL OR replaced_by <> '') AND {_UNEXPIRED}"
 _TOKEN = f"""
     SELECT {{token}}, {{owner}}, clock_timestamp() FROM keys_apikey AS token
       LEFT JOIN keys_apiuser AS owner ON owner.id = token.user_id
@@ -21,6 +23,11 @@ def find_valid_token(public_id: str) -> tuple[ApiKey, ApiUser | None, datetime] 
     """Return a token's row, its API user and the database's time. Return None if no valid token has this id."""
     found = fetch(_TOKEN, [public_id], token=ApiKey, owner=ApiUser)
     return found[0] if found else None
+
+
+def is_in_force(public_id: str) -> bool:
+    """Return whether the requests that were made with a token may go on."""
+    return bool(execute(f"SELECT FROM keys_apikey WHERE public_id = %s AND {IN_FORCE}", [public_id]))
 
 
 def record_use(public_id: str, *, every: timedelta) -> None:
@@ -38,9 +45,9 @@ def record_use(public_id: str, *, every: timedelta) -> None:
 
 
 def lock_valid_token_later(public_id: str, *, if_invalid: Exception) -> None:
-    """Lock a token's row with the transaction's next statement, which raises ``if_invalid`` unless it is valid."""
+    """Lock a token's row with the transaction's next query, which raises ``if_invalid`` unless it is in force."""
     queue = row_queue("public_id", shared=True)
-    query = f"SELECT {queue} FROM keys_apikey WHERE public_id = %s AND {_VALID} FOR SHARE"  # noqa: S608
+    query = f"SELECT {queue} FROM keys_apikey WHERE public_id = %s AND {IN_FORCE} FOR SHARE"  # noqa: S608
     execute_later(query, [public_id], if_no_row=if_invalid)
 
 

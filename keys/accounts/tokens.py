@@ -33,6 +33,7 @@ class TokenPrincipal:
     token_id: str | None = None  # public part of the token
     scope: str = ApiKey.Scope.ACT
     time: datetime = field(default_factory=clock.now)  # the database's time at which the token was accepted
+    expires_at: datetime | None = None
     is_authenticated = True
 
     @property
@@ -95,7 +96,9 @@ def principal_of(token: str) -> TokenPrincipal | None:
         return None
     if row.last_used_at is None or time - row.last_used_at >= USED_EVERY:
         queries.record_use(row.public_id, every=USED_EVERY)
-    return TokenPrincipal(user=user, operator=row.operator, token_id=row.public_id, scope=row.scope, time=time)
+    return TokenPrincipal(
+        user=user, operator=row.operator, token_id=row.public_id, scope=row.scope, time=time, expires_at=row.expires_at
+    )
 
 
 def _well_formed(token: str) -> bool:

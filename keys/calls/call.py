@@ -22,6 +22,7 @@ class Preference:
     respond_async: bool
     seconds: float
     wait: int | None = None  # the seconds that the caller has stated, without the settings' limit
+    lifetime: float | None = None  # the seconds after which the caller or its API key's expiry ends the request
     longest_block: float | None = None  # the seconds of one wait in Redis, for a caller that times out early
 
 

@@ -1,8 +1,12 @@
-"""The last check that a call is still allowed, made in the transaction in which the call takes effect."""
+"""The last check that a call is still allowed, made in the transaction in which the call takes effect.
+
+An API key that its user has rotated stays valid for this check (`ApiKey.replaced_by`).
+"""
 
 from keys.accounts import queries
 from keys.models import Operation
 from keys.safeguards.stopping import check_running
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
 
@@ -29,4 +33,5 @@ def guard_token_later(token: str) -> None:
 
 def revoked_error() -> ApiError:
     """Return the error for a call whose API key is no longer valid."""
-    return ApiError("access_denied", "the API key used for this request was revoked or has expired")
+    text = "the API key that made this request was revoked or has expired"
+    return ApiError("access_denied", text, code=ErrorCode.API_KEY_REVOKED)

@@ -159,6 +159,8 @@ class ApiKey(models.Model):
     scope = models.CharField(max_length=7, choices=Scope.choices, default=Scope.ACT, db_default=Scope.ACT)
     created_at = models.DateTimeField(auto_now_add=True)
     revoked_at = models.DateTimeField(null=True, blank=True)
+    # The unrevoked token to which its user has rotated this one. While set, this token's requests and webhooks go on.
+    replaced_by = models.CharField(max_length=16, default="", db_default="", blank=True)
     expires_at = models.DateTimeField(null=True, blank=True)
     last_used_at = models.DateTimeField(null=True, blank=True)  # updated at most once a minute
 

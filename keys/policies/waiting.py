@@ -6,7 +6,7 @@ A call ends early if a changed policy refuses it, or if its API key was revoked.
 from django.db import transaction
 from django.db.models import QuerySet
 
-from keys.calls.caller import check_caller
+from keys.calls.caller import check_caller, revoked_error
 from keys.models import KeyShare, ProtocolSession
 from keys.policies.check import Denied, Permit, check_again
 from keys.sessions.params import permit_of
@@ -48,10 +48,9 @@ def end_if_refused(session: ProtocolSession) -> None:
 def end_sessions_of_token(public_id: str) -> None:
     """End the waiting calls that were made with a revoked API key. The calls end after the commit."""
     waiting = ProtocolSession.objects.filter(operation__token=public_id, state__in=UNSTARTED)
-    revoked = ApiError("access_denied", "the API key used for this request was revoked")
 
     def end() -> None:
         for session_id in list(waiting.values_list("id", flat=True)):
-            session_fail(session_id=session_id, error=revoked, actor="system")
+            session_fail(session_id=session_id, error=revoked_error(), actor="system")
 
     transaction.on_commit(end)

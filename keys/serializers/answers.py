@@ -268,6 +268,19 @@ class ApiKeyAnswer(serializers.Serializer[Any]):
     revoked_at = serializers.DateTimeField(allow_null=True, help_text="When it was revoked, if it has been.")
 
 
+class RevocationAnswer(serializers.Serializer[Any]):
+    ended_operations = serializers.ListField(
+        child=serializers.UUIDField(),
+        required=False,
+        help_text="IDs of the pending operations that now fail, unless they have already taken effect.",
+    )
+    kept_operations = serializers.ListField(
+        child=serializers.UUIDField(),
+        required=False,
+        help_text="IDs of the pending operations that go on after a rotation. Cancel any that you don't recognise.",
+    )
+
+
 class ApiKeyListAnswer(serializers.Serializer[Any]):
     results = ApiKeyAnswer(many=True, help_text=help_texts.PAGE)
     next = serializers.CharField(allow_null=True, help_text=help_texts.NEXT)

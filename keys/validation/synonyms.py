@@ -57,6 +57,13 @@ FREE_FORM = frozenset({"metadata", "meta", "annotations", "labels", "tags", "con
 OWN_FIRST_WORDS = frozenset({"trace", "span", "request", "correlation", "idempotency", "client"})
 OWN_LAST_WORDS = FREE_FORM | {"comments", "note", "notes", "memo", "description", "reason", "version"}
 
+# Optional fields whose omission selects more or protects less. In these, null is refused instead of read as omitted,
+# because it may be a program's empty list or a value that it failed to look up. Without `room_uuid`, a vertex
+# signs through its peers, whose programs are not asked.
+WIDE_IF_OMITTED = frozenset(
+    {"callers", "digits", "events", "expires_in", "key_ids", "parameters", "policy_id", "room_uuid", "rules", "user_id"}
+)
+
 # Fields without which a call has less protection, uses another key, or shuts out peers. Their names and synonyms are
 # also found among further words, as in `ttl_seconds`. So are the words given here.
 PROTECTING: dict[str, str] = {

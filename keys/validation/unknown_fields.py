@@ -13,7 +13,7 @@ from typing import Any, ClassVar
 from rest_framework import serializers
 
 from keys.validation.hints import FieldNames, is_own_data, may_refer, wrapped
-from keys.validation.synonyms import SYNONYMS
+from keys.validation.synonyms import SYNONYMS, WIDE_IF_OMITTED
 
 MAX_UNKNOWN = 100  # unknown fields in one object
 MAX_ITEMS = 1000  # items that are compared with a field beside their list; longer lists are refused anyway
@@ -46,6 +46,11 @@ NO_DRY_RUN = UnsupportedField(
 )
 
 
+def without_nulls(data: Mapping[str, Any], names: Collection[str]) -> dict[str, Any]:
+    """Return `data` without those of these fields that are null."""
+    return {name: value for name, value in data.items() if value is not None or name not in names}
+
+
 # The base of every serializer of a body, a query or an object inside a body.
 # It has no docstring, because the OpenAPI document would show it for each subclass that has none.
 #
@@ -57,7 +62,7 @@ NO_DRY_RUN = UnsupportedField(
 # * `harmless`: names that are ignored although they look like a known one.
 # * `references`: a field of ids whose absence takes protection away. While it is empty, no unknown field may hold an
 #   id, a list or an object.
-# * `closed`: whether every unknown field is refused.
+# * `closed`: whether every unknown field is refused, and null in a field that doesn't allow it.
 class RequestSerializer(serializers.Serializer[Any]):
     synonyms: ClassVar[Mapping[str, str]] = {}
     unsupported: ClassVar[Mapping[str, UnsupportedField]] = {"dry_run": NO_DRY_RUN}
@@ -67,8 +72,11 @@ class RequestSerializer(serializers.Serializer[Any]):
     closed: ClassVar[bool] = False
 
     def to_internal_value(self, data: Any) -> Any:
-        if isinstance(data, dict) and not data.keys() <= self.known.names:
-            self.check_names(data)
+        if isinstance(data, dict):
+            if None in data.values() and not self.closed:
+                data = without_nulls(data, self._omitted_if_null)
+            if not data.keys() <= self.known.names:
+                self.check_names(data)
         return super().to_internal_value(data)
 
     def check_names(self, data: Mapping[str, Any]) -> None:
@@ -191,6 +199,13 @@ class RequestSerializer(serializers.Serializer[Any]):
     def known(self) -> FieldNames:
         """The names of the declared fields."""
         return self._names(self.fields)
+
+    @cached_property
+    def _omitted_if_null(self) -> set[str]:
+        """The fields in which null means omitted. One that allows null keeps it, because it can have a meaning."""
+        return {
+            name for name, field in self.fields.items() if not (field.required or field.allow_null)
+        } - WIDE_IF_OMITTED
 
     @cached_property
     def _unsupported(self) -> dict[str, UnsupportedField]:

@@ -5,6 +5,7 @@ proxy may log that token, but it is revoked by then.
 """
 
 from collections import defaultdict
+from dataclasses import asdict
 from datetime import timedelta
 from typing import Any
 from uuid import UUID
@@ -21,6 +22,7 @@ from keys.serializers.answers import (
     IssuedKeyAnswer,
     KeysByUserAnswer,
     NewUserAnswer,
+    RevocationAnswer,
     UserKeysAnswer,
     UserListAnswer,
 )
@@ -138,22 +140,27 @@ def api_key_shown(key: ApiKey) -> dict[str, Any]:
     }
 
 
+def revocation_shown(revocation: users.Revocation) -> dict[str, list[str]]:
+    """Return a revocation as JSON, which is empty if no operation was pending."""
+    return {name: list(map(str, ids)) for name, ids in asdict(revocation).items() if ids}
+
+
 class RevokeApiKey(AdminView):
     """DELETE /admin/revoke-api-key"""
 
     @refuses("api_key_not_found")
-    @extend_schema(parameters=[RevokeSerializer], request=RevokeSerializer, responses={200: Empty})
+    @extend_schema(parameters=[RevokeSerializer], request=RevokeSerializer, responses={200: RevocationAnswer})
     def delete(self, request: Request) -> Response:
-        """Revoke an API key. Keys that were made with it are revoked too, and their webhooks are disabled.
+        """Revoke an API key. The keys made with it are revoked too. Their pending requests and webhooks end.
 
         Fields may be in the body or the query. Name the key by its public part, because a whole token in a
         query can reach logs.
         """
         fields = valid(RevokeSerializer, body_or_query(request))
-        users.api_key_revoke(
+        revocation = users.api_key_revoke(
             api_key=fields["api_key"], user_id=fields.get("user_id"), actor=principal_in(request).actor
         )
-        return Response({})
+        return Response(revocation_shown(revocation))
 
 
 class DeleteUser(AdminView):

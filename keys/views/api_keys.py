@@ -5,15 +5,15 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from keys import users
-from keys.serializers.answers import ApiKeyListAnswer, IssuedKeyAnswer
+from keys.serializers.answers import ApiKeyListAnswer, IssuedKeyAnswer, RevocationAnswer
 from keys.serializers.people import OwnKeySerializer, RevokeSerializer
 from keys.validation.fields import PageSerializer
 from keys.validation.requests import valid
-from keys.views.admin import api_key_shown, make_api_key
+from keys.views.admin import api_key_shown, make_api_key, revocation_shown
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import ApiView, paged
 from vertex.auth import IsUser
-from vertex.openapi import IDEMPOTENCY_KEY, Empty, refuses
+from vertex.openapi import IDEMPOTENCY_KEY, refuses
 
 
 class ApiKeys(ApiView):
@@ -40,14 +40,15 @@ class OwnApiKey(ApiView):
     permission_classes = (IsUser,)
 
     @refuses("api_key_not_found")
-    @extend_schema(responses={200: Empty})
+    @extend_schema(responses={200: RevocationAnswer})
     def delete(self, request: Request, api_key: str) -> Response:
         """Revoke one of the caller's API keys. Name it by its public part.
 
-        Keys that were made with it are revoked too, except the one that makes this call. Calls that were made with a
-        revoked key and still wait are ended. Its webhooks are disabled, unless a newer key makes this call.
+        Keys that were made with it are revoked too, except the one that makes this call. Their pending requests
+        and webhooks end. But if a newer key makes this call, those of the named key go on. If that key has leaked,
+        check `kept_operations` and your webhooks.
         """
         user, named = user_in(request), valid(RevokeSerializer, {"api_key": api_key})["api_key"]
         asks = principal_in(request).token_id or ""
-        users.api_key_revoke(api_key=named, user_id=user.id, actor=f"user:{user.id}", caller=asks)
-        return Response({})
+        revocation = users.api_key_revoke(api_key=named, user_id=user.id, actor=f"user:{user.id}", caller=asks)
+        return Response(revocation_shown(revocation))

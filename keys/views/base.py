@@ -8,7 +8,6 @@ from typing import Any, TypeVar, cast
 from urllib.parse import urlencode
 from uuid import UUID
 
-from django.conf import settings
 from django.db.models import Model, QuerySet
 from django.http import HttpRequest, HttpResponseBase
 from rest_framework.request import Request
@@ -17,6 +16,7 @@ from rest_framework.serializers import Serializer
 
 from audit.services import OperatorAnswer
 from audit.services.decisions import ConfirmedCustodian
+from keys.accounts.queries import find_valid_token
 from keys.calls import answers, operations, performing
 from keys.calls.answers import Answer, Pending, Unfinished
 from keys.calls.call import NO_WAIT, Call, Preference, call_digest
@@ -31,11 +31,11 @@ from keys.validation.key_ids import KEY_ID_SCHEMA, KeyId, parse_public_key
 from keys.validation.requests import valid
 from keys.views.authentication import principal_in, user_in
 from keys.views.invalid_calls import report_invalid_call
+from keys.views.preferences import preference_in
 from keys.views.refusals import RecordingView
 from keys.views.request_check import check_request, declared
 from vertex.auth import IsAdmin, IsUser
-from vertex.door import prefers_async
-from vertex.errors import RETRY_AFTER, ApiError
+from vertex.errors import RETRY_AFTER, ApiError, for_valid_caller
 from vertex.openapi import IDEMPOTENCY_KEY
 from vertex.requests import request_id
 from vertex.retry_advice import NEW_KEY, SAME_KEY, copy_advice, with_advice
@@ -143,6 +143,9 @@ def perform_call(
         raise
     if isinstance(answer, Answer):
         answer = replace(answer, body=_advise_new_key(call, answer.body, answer.status))
+        status, body = for_valid_caller(answer.status, answer.body)
+        if body != answer.body and (not call.token or find_valid_token(call.token)):
+            answer = replace(answer, status=status, body=body)
     return _response(answer)
 
 
@@ -157,25 +160,6 @@ def _advise_new_key(call: Call, body: Any, status: int) -> Any:
 def run_call_now(request: Request, *, action: str, make: performing.Make) -> Response:
     """Answer a request whose work needs no worker. `performing.run_now` describes ``make``."""
     return _response(performing.run_now(_call_in(request, action, NO_WAIT), make=make))
-
-
-def preference_in(request: Request) -> Preference:
-    """Return the content of the `Prefer` header (`respond-async, wait=<seconds>`), limited by the settings.
-
-    Other preferences are ignored. Raises ApiError `bad_request_params` if `wait` is not a positive whole number.
-    """
-    parts = [part.strip().lower() for part in request.META.get("HTTP_PREFER", "").split(",")]
-    respond_async = prefers_async(request.META)
-    limit: float = settings.VERTEX_ASYNC_TIMEOUT if respond_async else settings.VERTEX_SYNC_TIMEOUT
-    wait = None
-    for part in parts:
-        name, _, value = part.partition("=")
-        if name.strip() == "wait":
-            value = value.strip()
-            if not (value.isascii() and value.isdigit() and len(value) < 10 and int(value)):
-                raise ApiError("bad_request_params", "Prefer: wait= must be a whole number of seconds, at least 1")
-            wait = min(wait or int(value), int(value))
-    return Preference(respond_async, min(limit, wait or limit), wait)
 
 
 def _call_in(request: Request, action: str, preference: Preference) -> Call:

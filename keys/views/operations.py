@@ -15,6 +15,7 @@ from keys.serializers.answers import OperationAnswer, OperationListAnswer
 from keys.validation.fields import PageSerializer
 from keys.views.authentication import principal_in
 from keys.views.base import ApiView, paged
+from vertex.errors import for_valid_caller
 from vertex.openapi import refuses
 from vertex.retry_advice import NEW_KEY, SAME_KEY, with_advice
 
@@ -32,7 +33,7 @@ def find(request: Request, operation_id: str) -> Operation:
 def shown(operation: Operation, caller: str) -> dict[str, Any]:
     """Return an operation as JSON. Only its own caller gets the result, because that may be a signature."""
     failed = operation.state == Operation.State.FAILED
-    outcome = public_result(operation)
+    status, outcome = for_valid_caller(operation.status, public_result(operation))
     if operation.caller == caller and operation.request_digest is not None:  # the call had an Idempotency-Key
         outcome = with_advice(outcome, SAME_KEY if operation.idempotency_key is None else NEW_KEY)
     return {
@@ -40,7 +41,8 @@ def shown(operation: Operation, caller: str) -> dict[str, Any]:
         "result": None if failed or operation.caller != caller else outcome,
         "error": outcome if failed else None,
         "request_id": operation.request_id or None,
-        **fields_of(operation, "action", "state", "status", "created_at", "deadline", "finished_at"),
+        "status": status,
+        **fields_of(operation, "action", "state", "created_at", "deadline", "finished_at"),
     }
 
 

@@ -16,6 +16,7 @@ from rest_framework.views import APIView
 from keys.validation.hints import FieldNames
 from keys.validation.unknown_fields import MAX_UNKNOWN, RequestSerializer
 from keys.validation.verdicts import check_verdict
+from keys.views.preferences import TIMES
 from vertex.errors import ApiError
 from vertex.openapi import IDEMPOTENCY_KEY, PREFER
 from vertex.requests import DROPPED_HEADERS
@@ -24,7 +25,9 @@ _HEADERS = FieldNames(
     (IDEMPOTENCY_KEY.name, PREFER.name),
     {IDEMPOTENCY_KEY.name: "X-Idempotency-Key Idempotency Idempotent-Key Idempotency-Id", PREFER.name: "X-Prefer"},
 )
-_PREFERENCES = FieldNames(("respond-async", "wait"), {"respond-async": "async response-async", "wait": "timeout"})
+_PREFERENCES = FieldNames(
+    ("respond-async", *TIMES), {"respond-async": "async response-async", "wait": "timeout", "expires-in": "expires ttl"}
+)
 _IN_BODY = frozenset({"idempotency_key", "idempotencyKey", "idempotency-key", "Idempotency-Key"})
 
 
@@ -136,11 +139,12 @@ def _key_meant(key: str) -> str:
 
 @lru_cache(maxsize=64)
 def _check_preferences(header: str) -> None:
-    """Refuse a preference that is like one of the vertex's, but that `base.preference_in` would ignore."""
+    """Refuse a preference that is like one of the vertex's, but that `preference_in` would ignore."""
     for part in map(str.strip, header.split(",")):
-        if part == "respond-async" or part.partition("=")[0].strip() == "wait":
+        if part == "respond-async" or part.partition("=")[0].strip() in TIMES:
             continue
         if any(_PREFERENCES.meant(word) for word in (part, *re.split(r"[\s;=:]+", part))):
             raise ApiError(
-                "bad_request_params", "Prefer: use `respond-async`, `wait=<seconds>`, or both separated by a comma"
+                "bad_request_params",
+                "Prefer: use `respond-async`, `wait=<seconds>` or `expires-in=<seconds>`, separated by commas",
             )

@@ -88,6 +88,7 @@ _ERROR_CODES = {
     "finished": ErrorCode.DONE_ELSEWHERE,
     "late": ErrorCode.TIMED_OUT,
     "old_joiner": ErrorCode.SIGNED_REQUESTS_UNSUPPORTED,
+    "revoked": ErrorCode.API_KEY_REVOKED,
     "upgrade": ErrorCode.UPGRADE_REQUIRED,
     "went_on": ErrorCode.DONE_ELSEWHERE,
 }

@@ -11,7 +11,7 @@ from audit import services as audit
 from audit.models import Decision
 from audit.peer_names import holders_of
 from keys import queries as key_queries
-from keys.accounts.queries import find_valid_token
+from keys.accounts.queries import is_in_force
 from keys.models import ApiUser, KeyShare, Policy
 from keys.policies.callers import effective_callers
 from keys.policies.check import Denied, policy_check
@@ -207,7 +207,7 @@ def _check_may_go_on(state: PlanState) -> None:
         state.halt(state.own_refusal("late"))
     elif barred := [vertex for vertex in needed if not state.members.is_active(vertex)]:
         state.halt(state.own_refusal("stranger", about=barred[0]))
-    elif plan.token and find_valid_token(plan.token) is None:
+    elif plan.token and not is_in_force(plan.token):
         state.halt(state.own_refusal("revoked"))
     elif plan.kind == "kit" and (refusal := custodian_refusal(state)):
         state.halt(refusal)

@@ -8,7 +8,7 @@ own requests.
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID, uuid4
 
@@ -53,6 +53,7 @@ class Requester:
     operation: Operation | None = None
     life: timedelta = LIFE
     reason: str = ""
+    time: datetime | None = None  # when `life` began, if not now
 
 
 def key_request(
@@ -205,7 +206,7 @@ def store_plans(
             "cancel some"
         )
         raise ApiError("too_many_requests", text)
-    deadline = clock.now() + min(caller.life, LIFE)
+    deadline = (caller.time or clock.now()) + min(caller.life, LIFE)
     fields: dict[str, Any] = {"asked_by": caller.actor, "driver": members.own}
     if (operation := caller.operation) is None:
         check_permission(caller.actor, PROPOSE)

@@ -5,6 +5,7 @@ from datetime import datetime
 from typing import Any, NamedTuple
 from uuid import UUID
 
+from keys.accounts.queries import IN_FORCE
 from keys.models import ApiUser, KeyShare, PartyIdentity
 from peers.models import SigningRequest
 from vertex.postgres.rows import attach, execute, execute_later, fetch, insert, select, update_statement
@@ -192,12 +193,11 @@ def shares_with_due_requests(*, limit: int) -> list[UUID]:
 
 
 def requests_with_revoked_tokens() -> list[tuple[UUID, UUID]]:
-    """Return share and id of each request outside a session whose API key is no longer valid."""
-    query = """
+    """Return share and id of each request outside a session whose API key is no longer in force."""
+    query = f"""
         SELECT share_id, operation_id FROM peers_signingrequest WHERE due_at IS NOT NULL AND item->>'token' <> ''
-           AND NOT EXISTS (SELECT FROM keys_apikey WHERE public_id = item->>'token' AND revoked_at IS NULL
-                                                     AND (expires_at IS NULL OR expires_at > statement_timestamp()))
-    """
+           AND NOT EXISTS (SELECT FROM keys_apikey WHERE public_id = item->>'token' AND {IN_FORCE})
+    """  # noqa: S608 - a constant
     return fetch(query)
 
 

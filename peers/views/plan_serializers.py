@@ -22,7 +22,8 @@ from keys.validation.fields import (
     StrictListField,
     StrictUUIDField,
 )
-from keys.validation.unknown_fields import RequestSerializer, UnsupportedField
+from keys.validation.synonyms import WIDE_IF_OMITTED
+from keys.validation.unknown_fields import RequestSerializer, UnsupportedField, without_nulls
 from peers.plans.content import MAX_REQUEST_REASON
 from peers.plans.terms import MAX_KEYS_A_DAY
 from reshare.models import Reshare
@@ -134,6 +135,8 @@ class _TwoWays(RequestSerializer):
 
     def run_validation(self, data: Any = serializers.empty) -> Any:
         with_rooms, names = self.with_rooms(), self.by_names()
+        if isinstance(data, dict):
+            data = without_nulls(data, (self.fields.keys() - WIDE_IF_OMITTED) | self.marks)
         if not isinstance(data, dict) or self.is_marked(data):
             return with_rooms.run_validation(data)
         # The first error is the answer, so begin with the checks whose advice fits best.

@@ -18,7 +18,8 @@ from keys.sessions.services import session_cancel
 from keys.shares.permissions import possible_errors
 from keys.validation.requests import valid
 from keys.views.authentication import principal_in, user_in
-from keys.views.base import ApiView, RoomCall, UserView, perform_call, preference_in
+from keys.views.base import ApiView, RoomCall, UserView, perform_call
+from keys.views.preferences import preference_in
 from peers.models import Plan
 from peers.plans import orders, progress, requests
 from peers.plans.content import LIFE
@@ -48,11 +49,11 @@ def named_shares(request: Request, key_ids: list[Any]) -> list[KeyShare]:
     return found
 
 
-def requester(request: Request, operation: Operation, reason: str | None, *, goes_on: bool = False) -> Requester:
-    """Return a call's user, with the time that `Prefer` gives its plan. With `goes_on`, it outlasts a waiting call."""
-    wanted = preference_in(request)
-    seconds = None if goes_on and not wanted.respond_async else wanted.wait
-    return Requester(operation.caller, operation, timedelta(seconds=seconds) if seconds else LIFE, reason or "")
+def requester(request: Request, operation: Operation, reason: str | None) -> Requester:
+    """Return a call's user, with the time that its plan may take. The plan outlasts a waiting call."""
+    lifetime = preference_in(request).lifetime
+    life = LIFE if lifetime is None else timedelta(seconds=lifetime)
+    return Requester(operation.caller, operation, life, reason or "", principal_in(request).time)
 
 
 def accepted(request: Request, action: str, start: Callable[[Operation, datetime], None]) -> Response:
@@ -87,7 +88,7 @@ class Keygen(RoomCall):
 
         def invite_peers(operation: Operation, deadline: datetime) -> None:
             requests.key_request(
-                requester(request, operation, fields.get("reason"), goes_on=True),
+                requester(request, operation, fields.get("reason")),
                 scheme=self.scheme,
                 parties=fields["parties"],
                 threshold=fields["threshold"],
@@ -112,6 +113,7 @@ class Refresh(ReshareCall):
         """
         fields = valid(named.RefreshSerializer, request.data)
         refresh, action = named.RefreshSerializer.to_request(fields), f"{self.scheme}.refresh"
+        preference = preference_in(request, awaits_people=True)
 
         def start_in_room(operation: Operation, deadline: datetime) -> None:
             with self.participant(Room.from_fields(fields, deadline), operation) as party:
@@ -120,13 +122,17 @@ class Refresh(ReshareCall):
         def invite_peers(operation: Operation, deadline: datetime) -> None:
             share = share_of_user(user=user_in(request), key_id=fields["key_id"], scheme=self.scheme)
             check_refresh(share, refresh)
-            life = timedelta(seconds=preference_in(request).seconds)  # as with a room
-            caller = Requester(operation.caller, operation, life, fields.get("reason") or "")
+            life = timedelta(seconds=preference.seconds)  # it expires with a waiting call
+            caller = Requester(
+                operation.caller, operation, life, fields.get("reason") or "", principal_in(request).time
+            )
             requests.refresh_request(caller, share=share)
 
         if "room_uuid" in fields:
             return with_reshare_link(perform_call(request, action=action, start=start_in_room, cancel=session_cancel))
-        return perform_call(request, action=action, start=invite_peers, unfinished=progress.unfinished_error)
+        return perform_call(
+            request, action=action, start=invite_peers, unfinished=progress.unfinished_error, preference=preference
+        )
 
 
 class NewQuorum(UserView):

@@ -6,7 +6,8 @@ from rest_framework.response import Response
 from keys.requests import SignRequest
 from keys.views import protocols
 from keys.views.authentication import principal_in, user_in
-from keys.views.base import perform_call, preference_in
+from keys.views.base import perform_call
+from keys.views.preferences import preference_in
 from peers.signing.calls import SigningCall
 from peers.signing.cancelling import end_overdue_call, unfinished_error
 
@@ -26,10 +27,18 @@ class BatchSign(protocols.BatchSign):
 
 
 def _with_peers(request: Request, scheme: str, asked: list[SignRequest], *, batch: bool) -> Response:
-    may_wait = preference_in(request).respond_async
+    preference = preference_in(request, awaits_people=True)
+    may_wait = preference.respond_async
     call = SigningCall(user_in(request), scheme, list(map(dict, asked)), batch, may_wait, principal_in(request).time)
     action = f"{scheme}.{'batch-sign' if batch else 'sign'}"
-    return perform_call(request, action=action, start=call.start, cancel=end_overdue_call, unfinished=unfinished_error)
+    return perform_call(
+        request,
+        action=action,
+        start=call.start,
+        cancel=end_overdue_call,
+        unfinished=unfinished_error,
+        preference=preference,
+    )
 
 
 class EcdsaSign(Sign, protocols.EcdsaSign):

@@ -177,7 +177,7 @@ def test_wait_prints_how_to_resume_and_then_the_signature(run: Any, monkeypatch:
     cluster = Cluster(a=vertex(accepted(), **{"/operations/O": states}))
     ran = run(cluster, *SIGN, "--wait", "2h")
     [(prefer, key)] = {(each.headers["Prefer"], each.headers["Idempotency-Key"]) for each in posts(cluster)}
-    assert (ran.exit_code, ran.stdout, prefer) == (0, PRINTED, "respond-async, wait=7200")
+    assert (ran.exit_code, ran.stdout, prefer) == (0, PRINTED, "respond-async, wait=7200, expires-in=7200")
     assert ran.stderr.endswith(f"with --idempotency-key {key}\nto cancel the request: vertex-client cancel O\n")
 
 

@@ -198,7 +198,7 @@ def test_started_operation_is_waited_for(pauses: list[float]) -> None:
     begun = client.begin(Vertex.refresh("ecdsa", "K", room_uuid="R"), seconds=600)
     assert begun.operation_id == "O"
     assert client.wait_for_operation("O").result == {"a": 1}
-    assert memory.requests[0].headers["Prefer"] == "respond-async, wait=600"
+    assert memory.requests[0].headers["Prefer"] == "respond-async, wait=600, expires-in=600"
     assert pauses == [vertex_module.POLL]
 
 

@@ -156,7 +156,7 @@ def test_wait_returns_the_signature(answers: list[Any], wait_for: Any) -> None:
     assert wait_for(memory, Vertex.sign_ed25519(REQUEST), seconds=7_199.5) == SchnorrSignature("ab")
     posts = [request.headers for request in memory.requests if request.method == "POST"]
     [(prefer, _)] = {(headers["Prefer"], headers["Idempotency-Key"]) for headers in posts}
-    assert (prefer, len(memory.requests)) == ("respond-async, wait=7200", len(answers))
+    assert (prefer, len(memory.requests)) == ("respond-async, wait=7200, expires-in=7200", len(answers))
 
 
 def test_wait_returns_the_answers_of_a_batch(wait_for: Any) -> None:

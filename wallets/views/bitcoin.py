@@ -12,7 +12,8 @@ from keys.serializers.answer_fields import Hex
 from keys.serializers.bitcoin import PsbtSerializer
 from keys.validation.requests import valid
 from keys.views.authentication import principal_in, user_in
-from keys.views.base import UserView, perform_call, preference_in
+from keys.views.base import UserView, perform_call
+from keys.views.preferences import preference_in
 from keys.views.protocols import SIGN_REFUSALS
 from peers.signing.calls import SigningCall
 from peers.signing.cancelling import end_overdue_call, unfinished_error
@@ -40,8 +41,14 @@ class Psbt(UserView):
         if share.scheme == Scheme.ED25519:
             text = "key_id: this key uses ed25519, but Bitcoin needs an ECDSA key (P2WPKH) or a BIP340 key (P2TR)"
             raise ApiError("bad_request_params", text)
-        may_wait = preference_in(request).respond_async
+        preference = preference_in(request, awaits_people=True)
+        may_wait = preference.respond_async
         call = SigningCall(user, share.scheme, [fields], False, may_wait, principal_in(request).time)
         return perform_call(
-            request, action="bitcoin.sign", start=call.start, cancel=end_overdue_call, unfinished=unfinished_error
+            request,
+            action="bitcoin.sign",
+            start=call.start,
+            cancel=end_overdue_call,
+            unfinished=unfinished_error,
+            preference=preference,
         )

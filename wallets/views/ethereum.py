@@ -11,7 +11,8 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from keys.views.authentication import principal_in, user_in
-from keys.views.base import UserView, preference_in
+from keys.views.base import UserView
+from keys.views.preferences import preference_in
 from vertex.door import waiting_places
 from vertex.errors import NO_CHAIN_ID, ApiError, with_err_type
 from vertex.http import parse_strictly

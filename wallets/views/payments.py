@@ -11,7 +11,8 @@ from keys.calls.call import check_idempotency_key
 from keys.selectors import seen_by
 from keys.validation.requests import valid
 from keys.views.authentication import principal_in, user_in
-from keys.views.base import ApiView, UserView, paged, preference_in
+from keys.views.base import ApiView, UserView, paged
+from keys.views.preferences import preference_in
 from vertex.door import waiting_places
 from vertex.errors import ApiError, get_or_refuse
 from vertex.openapi import IDEMPOTENCY_KEY, refuses

@@ -17,7 +17,7 @@ from vertex_client.calls import Asynchronous, Blocking, Call
 from vertex_client.decoding import read
 from vertex_client.exchange import Exchange, Pause, exchange
 from vertex_client.routes import Routes
-from vertex_client.waiting import has_ended, start_and_wait
+from vertex_client.waiting import has_ended, respond_async, start_and_wait
 from vertex_client.watching import MoveWatch, OperationProgress, OperationWatch
 
 T = TypeVar("T")
@@ -69,8 +69,7 @@ def _access(url: str, api_key: str | None, admin_token: str | None, options: Opt
 
 
 def _begins(call: Call[Any], seconds: int | None) -> Call[Begun]:
-    prefer = "respond-async" if seconds is None else f"respond-async, wait={seconds}"
-    return replace(call, prefer=prefer, read=read(Begun))
+    return replace(call, prefer=respond_async(seconds), read=read(Begun))
 
 
 def _following(call: Call[Page[T]], page: Page[T]) -> Call[Page[T]] | None:

@@ -47,6 +47,11 @@ def is_passing(error: VertexError) -> bool:
     return isinstance(error, Unreachable) or error.status in PASSING
 
 
+def respond_async(seconds: int | None) -> str:
+    """Return the `Prefer` header of an async call that ends after `seconds`. Older vertices read only `wait`."""
+    return "respond-async" if seconds is None else f"respond-async, wait={seconds}, expires-in={seconds}"
+
+
 def start_and_wait(access: Access, call: Call[T], seconds: float, timeout: float | None) -> Exchange[T]:
     """Yield the steps that start a call asynchronously and wait for its end, as `exchange` does. Return its answer."""
     if not (seconds := arguments.seconds("seconds", seconds)):
@@ -54,7 +59,7 @@ def start_and_wait(access: Access, call: Call[T], seconds: float, timeout: float
     whole = math.ceil(min(seconds, LONGEST_CALL))
     deadline = time.monotonic() + (whole + access.timeout if timeout is None else arguments.wait("timeout", timeout))
     key = (call.idempotency_key or new_idempotency_key()) if call.creates else None
-    start: Call[Any] = replace(call, prefer=f"respond-async, wait={whole}", idempotency_key=key)
+    start: Call[Any] = replace(call, prefer=respond_async(whole), idempotency_key=key)
     try:
         answer = yield from exchange(access, replace(start, read=lambda data: data))
         with after_change():

@@ -20,6 +20,7 @@ from keys.models import Operation, ProtocolSession, WebhookDelivery, WebhookEndp
 from transactions.effects import Effect
 from vertex import liveness
 from vertex.celery import TaskReference, enqueue
+from vertex.errors import for_valid_caller
 
 log = structlog.get_logger()
 EVENTS = (
@@ -109,12 +110,13 @@ def operation_finished(operation_id: UUID, item: Mapping[str, Any] | None = None
     if operation.user_id is None or operation.parent_id is not None:
         return  # calls of admins are not announced, and a batch is announced as a whole
     failed = operation.state == Operation.State.FAILED
+    status, result = for_valid_caller(operation.status, operation.result)
     data = {
         "operation_id": str(operation.id),
         "action": operation.action,
         "state": operation.state,
-        "status": operation.status,
-        "err_type": dict(operation.result or {}).get("err_type") if failed else None,
+        "status": status,
+        "err_type": dict(result or {}).get("err_type") if failed else None,
         "request_id": operation.request_id or None,
     }
     if item is None and operation.action in ("ecdsa.sign", "ed25519.sign"):

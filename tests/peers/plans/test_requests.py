@@ -1,6 +1,5 @@
 """Tests of the calls that ask for a new key, a move or a refresh through this vertex."""
 
-from datetime import timedelta
 from typing import Any
 from uuid import uuid4
 
@@ -218,10 +217,3 @@ def test_repeated_call_asks_once(scene: Scene, alice: Api, keys: Keys) -> None:
     first, second = (alice.call(RESHARE, body, idempotency_key="same").json() for _ in range(2))
     assert first == second
     assert Event.objects.filter(action="plan.asked", actor__startswith="user:").count() == 1
-
-
-@pytest.mark.parametrize(("prefer", "life"), [("respond-async", content.LIFE), ("wait=600", timedelta(minutes=10))])
-def test_caller_can_shorten_the_life_of_a_move(scene: Scene, alice: Api, prefer: str, life: timedelta) -> None:
-    scene.key(user=alice.user)
-    [plan] = asked(call(alice, MOVES, {}, {"from": "c", "to": "d"}, prefer))
-    assert round((plan.deadline - plan.created_at) / timedelta(minutes=1)) == life / timedelta(minutes=1)

@@ -111,7 +111,7 @@ def test_rejection_by_a_needed_signer_ends_the_call_and_the_other_decision(
 
 def test_deadline_ends_the_call_and_its_decisions(cluster: Companies, wallet: Wallet, set_clocks: SetClocks) -> None:
     wallet.set_rule("ab", "operator_approval")
-    call = wallet.begin(body := wallet.body(signers=["b"]), prefer="respond-async, wait=300")
+    call = wallet.begin(body := wallet.body(signers=["b"]), prefer="respond-async, expires-in=300")
     cluster.until_waiting(call, "b")
     set_clocks("a", 301)
     error = call.error()
@@ -147,7 +147,7 @@ def test_decision_stays_while_an_equal_call_waits_for_it(
     body = wallet.body(signers=["b"])
     long = wallet.begin(body)
     cluster.until_waiting(long, "b")
-    short = wallet.begin(body, prefer="respond-async, wait=300")
+    short = wallet.begin(body, prefer="respond-async, expires-in=300")
     cluster.until_waiting(short, "b")
     set_clocks(INITIATOR_LAST, 301)
     assert "signed in time" in short.error()["err_msg"]

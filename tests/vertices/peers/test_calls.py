@@ -132,7 +132,7 @@ def test_asynchronous_call_ends_with_an_operation_and_a_webhook(wallet: Wallet, 
     user, path = wallet["a"].user, f"/{uuid4()}"
     hook = user.ok("POST /webhooks", {"url": f"http://{listener.host}{path}", "events": ["operation.finished"]})
     try:
-        answer = wallet.ask(body := wallet.body(), prefer="respond-async, wait=60")
+        answer = wallet.ask(body := wallet.body(), prefer="respond-async, expires-in=60")
         assert (answer.status, answer.headers["Preference-Applied"]) == (202, "respond-async")
         while json.loads(listener.next(path).body)["data"]["operation_id"] != answer.body["operation_id"]:
             pass
