@@ -7,6 +7,15 @@ from audit.models import Deletion
 from keys.notifications.webhooks.events import announce
 from reshare.models import Reshare
 
+State = Reshare.State
+_TO_SUCCESS: tuple[str, ...] = (
+    State.WAITING,
+    State.RUNNING,
+    State.VOTING,
+    State.COMMITTED,
+    State.COMPLETE,
+    State.CLEAN,
+)
 # The webhook event for each state of the deletion table. An abort has none here, because `state_changed` reports it.
 _EVENTS = {
     Deletion.State.PENDING: "deletion.pending",
@@ -16,9 +25,18 @@ _EVENTS = {
 
 
 def state_changed(row: Reshare, state: str) -> None:
-    """Send the webhook event that a reshare has reached this state."""
-    data = {**_about(row), "role": row.role, "state": str(state)}
-    announce("reshare.state_changed", user_id=row.user_id, data=data)
+    """Send a webhook event for each state that a reshare has passed from `row.state` up to this one.
+
+    Receipts can arrive together, and programs wait for `complete`, so no state may be skipped.
+    """
+    passed: tuple[str, ...] = ()
+    if state in _TO_SUCCESS:
+        # An attempt that seemed aborted or superseded has had its vote.
+        last = row.state if row.state in _TO_SUCCESS else State.VOTING
+        passed = _TO_SUCCESS[_TO_SUCCESS.index(last) + 1 : _TO_SUCCESS.index(state)]
+    for each in (*passed, state):
+        data = {**_about(row), "role": row.role, "state": str(each)}
+        announce("reshare.state_changed", user_id=row.user_id, data=data)
 
 
 def loss_changed(row: Reshare, state: str, *, is_lost: bool) -> None:

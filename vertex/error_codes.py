@@ -37,6 +37,9 @@ class ErrorCode(StrEnum):
     PEER_UNAVAILABLE = "peer_unavailable"
     #: The request lacks enough valid request signatures. See docs/use/signed-requests.md.
     REQUEST_SIGNATURES_REQUIRED = "request_signatures_required"
+    #: A reshare is replacing the key's shares. All signers in the room get this code, and should sign the same message
+    #: in a new room. See docs/use/rooms.md#signing-through-a-reshare.
+    SHARES_CHANGING = "shares_changing"
     #: Only in stored results: a joining vertex could not verify the key's signed requests.
     SIGNED_REQUESTS_UNSUPPORTED = "signed_requests_unsupported"
     #: The request has ended because a party or an operator did not respond in time.

@@ -117,6 +117,9 @@ def refusal_error(
 
     `attendance` is that of the present round, if the protocol has begun.
     """
+    if party == _own(session).hex():
+        text = f"this party's earlier request for this room failed ({err_type[:40]}): retry in a new room"
+        return PartyRefused(text, err_type)
     if err_type not in (TIMED_OUT, TOO_LATE):
         return refused_error(err_type, party)
     senders = frozenset([bytes.fromhex(party)] if party else [])

@@ -41,6 +41,7 @@ from keystore import KeystoreClosed, KeystoreUnavailable
 from mpc.errors import Blame
 from mpc.hello import HELLO_ROUND
 from relay.client import Joined, RelayRefused, RelayUnavailable
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 from vertex.requests import bound_request_id
 
@@ -67,6 +68,8 @@ def report_refusal(room: Room, user: ApiUser | None = None) -> Iterator[None]:
 
 
 def _refusal_code(error: ApiError) -> str:
+    if error.code == ErrorCode.SHARES_CHANGING:
+        return str(error.code)
     return error.cause if isinstance(error, ExplainedRefusal) else error.err_type
 
 

@@ -16,7 +16,7 @@ from keys.sessions.rooms import Room, group_of
 from keys.sessions.services import report_refusal
 from keys.sessions.start import Participant, SessionSpec, open_session
 from keys.signing.outcomes import Ending, count, counting_errors, outcome_of
-from keys.signing.start import check_request, start_signing
+from keys.signing.start import check_room_request, start_signing
 from vertex.errors import ApiError
 
 MAX_SHARED = 200  # maximum product of requests and counterparties in one room; limits the load on the relay
@@ -71,7 +71,7 @@ def _sign_in_one_room(
         share, items, event_data = _check_requests(party, requests)
     if share is None or not event_data:
         with suppress(ApiError), report_refusal(room, user):
-            raise ApiError(items[0]["error"]["err_type"], "every request was refused")
+            raise ApiError.from_body(items[0]["error"])
         with transaction.atomic():
             operations.finish(operation_id=operation.id, result=[{"Error": item["error"]} for item in items])
         return
@@ -104,7 +104,7 @@ def _check_requests(
     planned, refused = Planned(), []
     for fields in requests:
         try:
-            checked = check_request(share=share, fields={**fields, "key_id": share.id}, planned=planned)
+            checked = check_room_request(share, {**fields}, planned)
         except ApiError as error:
             items.append({"error": error.body})
             refused.append(Ending("room", outcome_of(error), error, share.id))

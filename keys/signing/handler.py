@@ -42,6 +42,7 @@ from keys.shares.identities import identity_open
 from keys.shares.permissions import require
 from keys.shares.storage import pairs_open, share_open
 from keys.signing import queries
+from keys.signing.changing_shares import is_overtaken, mark_retryable
 from keys.signing.outcomes import Ending, Outcome, count, outcome_of
 from keys.signing.steps import SigningStep
 from mpc.batch import NOT_AGREED, batch_sign
@@ -112,7 +113,10 @@ class SignHandler(OneShotHandler):
         able to finish the signature.
         """
         why = error.why if isinstance(error, NothingChanged) else error.message
-        return may_be_signed_error(session, why) if session.round == RELEASED else error
+        answer = may_be_signed_error(session, why) if session.round == RELEASED else error
+        if is_overtaken(session, error):
+            mark_retryable(answer)
+        return answer
 
     def finish(self, session: ProtocolSession, lease: Lease, result: Any) -> None:
         results = results_of(session, result) if is_batch(session) else [result]

@@ -20,6 +20,7 @@ from keys.policies.check import Denied
 from keys.sessions.faults import PartyFault
 from keys.shares.permissions import possible_errors
 from vertex import metrics, redis_commands
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 from vertex.outages import is_backend_down
 from vertex.requests import request_id
@@ -38,6 +39,7 @@ REFUSALS = frozenset(
         "policy_validation_failed",
         "too_many_requests",
         SIGNER_REFUSED,
+        ErrorCode.SHARES_CHANGING,
         *possible_errors("sign"),
     }
 )

@@ -20,6 +20,7 @@ from keys.sessions.services import session_cancel
 from keys.sessions.signing_requests import digests_of, unfinished_error
 from keys.sessions.start import Participant, SessionSpec, open_session
 from keys.shares.permissions import require
+from keys.signing.changing_shares import awaits_reshare, mark_retryable
 from keys.signing.outcomes import counting_errors, outcome_of
 from keys.signing.steps import SigningStep
 from mpc.schemes import scheme_of
@@ -63,6 +64,16 @@ def check_request(
     return Checked(signed | {"permit": permit.to_data()})
 
 
+def check_room_request(share: KeyShare, fields: dict[str, Any], planned: Planned | None = None) -> Checked:
+    """Do what `check_request` does, for a request that names a room."""
+    try:
+        return check_request(share=share, fields={**fields, "key_id": share.id}, planned=planned)
+    except ApiError as error:
+        if awaits_reshare(share, error):
+            mark_retryable(error)
+        raise
+
+
 def signed_data(share: KeyShare, fields: dict[str, Any]) -> SigningItem:
     """Return the parameters of a session that state what a request signs. Raise ApiError if its fields don't fit."""
     signed = psbt_params(share, fields) if "psbt" in fields else message_params(share.scheme, fields)
@@ -84,7 +95,7 @@ def start_signing(party: Participant, request: SignRequest) -> None:
     """Store a signing session, whose room a worker joins. Raise ApiError if the share or a policy doesn't allow it."""
     share, room = party.share, party.room
     room.group = group_of(share, room.uuid)
-    checked = check_request(share=share, fields={**request, "key_id": share.id, **room.fields})
+    checked = check_room_request(share, {**request, **room.fields})
     spec = SessionSpec(
         kind="sign",
         params=SignParams(**checked.params),

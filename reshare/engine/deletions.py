@@ -128,6 +128,9 @@ def update_from_receipts(row: Reshare, attempt: Attempt, view: View) -> None:
         if (deletion.own and party != view.me) or state in (None, deletion.state):
             continue
         if audit.deletion_mark(attempt=row.attempt, party=party, state=state):
+            is_skipped = (deletion.state, state) == (DeletionState.PENDING, DeletionState.ERASED)
+            if is_skipped and any((receipt.party, receipt.kind) == (party, Kind.CONFIRMED) for receipt in counted):
+                webhook_events.deletion_changed(row, deletion, DeletionState.CONFIRMED)
             webhook_events.deletion_changed(row, deletion, state)
 
 

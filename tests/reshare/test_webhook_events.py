@@ -5,8 +5,10 @@ from typing import Any
 
 import pytest
 
+from audit.models import Deletion
 from keys.models import WebhookDelivery, WebhookEndpoint
 from keys.sessions import services
+from reshare.engine.executor import advance
 from tests.decided import abort, confirm
 from tests.life import Party, Vertex
 from tests.reshare.requests import existing_request, new_quorum, request_fields, reshare
@@ -37,11 +39,8 @@ def test_completed_reshare_sends_its_states_and_deletions(vertex: Vertex) -> Non
         confirm(row)
         vertex.run()
     states = sent_data(endpoint, "reshare.state_changed")
-    # All parties are on one vertex and reach the end in one step, so some states are skipped.
-    order = ["running", "voting", "committed", "complete", "clean"]
-    names = [each["state"] for each in states]
-    assert names == [state for state in order if state in names]
-    assert {"running", "voting", "clean"} <= set(names)
+    # All parties are on one vertex, and reach the end in one step.
+    assert [each["state"] for each in states] == ["running", "voting", "committed", "complete", "clean"]
     assert {each["reshare_id"] for each in states} == {str(rows[0].id)}
     assert {each["rid"] for each in states} == {rows[0].attempt}
     assert {each["user_id"] for each in states} == {str(old[0].user.id)}
@@ -55,6 +54,21 @@ def test_completed_reshare_sends_its_states_and_deletions(vertex: Vertex) -> Non
     assert (finished["state"], finished["err_type"]) == ("done", None)
     payloads = "".join(WebhookDelivery.objects.values_list("payload", flat=True))
     assert "key_share" not in payloads
+
+
+def test_erasure_that_arrives_with_its_confirmation_sends_both(vertex: Vertex) -> None:
+    old = vertex.keygen("abc", 2)
+    rows = reshare(vertex, old, [], 2)
+    for row in rows[:2]:
+        confirm(row)
+    vertex.run()
+    # Let a see b as a holder at another vertex, of which it has no news yet.
+    undecided = {"state": "pending", **dict.fromkeys(("key_id", "confirmed_at", "erased_at"))}
+    Deletion.objects.filter(keygen_id=old[1].keygen_id).update(own=False, **undecided)
+    endpoint = new_endpoint(old[0])
+    advance(bytes(rows[0].identity.public), bytes(rows[0].gid))
+    sent = WebhookDelivery.objects.filter(endpoint=endpoint).order_by("created_at")
+    assert [delivery.event for delivery in sent] == ["deletion.confirmed", "deletion.erased"]
 
 
 def test_aborted_reshare_sends_its_states_and_no_deletion(vertex: Vertex) -> None:
