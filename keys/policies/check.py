@@ -289,11 +289,17 @@ def explain(*, share: KeyShare, action: Action, fields: Mapping[str, Any]) -> li
     return [(binding.policy, binding.rule, _reason_now(call, binding)) for binding in _bindings(share)]
 
 
-def awaited_approval(*, share: KeyShare, action: Action, fields: Mapping[str, Any]) -> str | None:
-    """Return why a reshare would wait for operators whatever its rules say, or None. Operators are not asked.
+def awaited_approval(*, share: KeyShare, action: Action, fields: Mapping[str, Any], api_key: str = "") -> str | None:
+    """Return why a call would wait for operators whatever its rules say, or None. Operators are not asked.
 
-    `fields` are the unvalidated body of the request. If they describe no quorum, no approval covers it.
+    `fields` are the unvalidated body of the request. If those of a reshare describe no quorum, no approval covers it.
     """
+    if action in ("export", "backup") or (action == "delete" and share.state == KeyShare.State.ACTIVE):
+        approved = {"key_id": share.id} | ({"export_to": fields.get("export_to")} if action == "export" else {})
+        with suppress(NotApproved):
+            approvals.find_approval(GuardedCall.from_fields(share, action, approved, api_key))
+            return None
+        return f"two operators must approve each request to {'back up' if action == 'backup' else action} this key"
     if not _needs_operators(GuardedCall.from_fields(share, action, fields)):
         return None
     with suppress(KeyError, TypeError, ValueError, NotApproved):

@@ -305,6 +305,6 @@ class EvaluateAnswer(Described):
     passes = serializers.BooleanField(help_text="Whether all rules allow the request, and no approval is awaited.")
     verdicts = VerdictAnswer(many=True, help_text="The result of each rule.")
     awaited_approval = serializers.CharField(
-        required=False, help_text="Why operators must first approve a reshare, even if all rules allow it."
+        required=False, help_text="Why operators must first approve the request, even if all rules allow it."
     )
     unreadable = serializers.CharField(required=False, help_text="Why a message with `keccak256` has no `effects`.")

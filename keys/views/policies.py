@@ -306,7 +306,8 @@ class Evaluate(ApiView):
         ]
         described = _described(share, asked, principal_in(request).kind == "user") if fields["action"] == "sign" else {}
         answer = {"passes": all(result["passes"] for result in results), "verdicts": results}
-        if awaited := awaited_approval(share=share, action=fields["action"], fields=asked):
+        api_key = principal_in(request).token_id or ""
+        if awaited := awaited_approval(share=share, action=fields["action"], fields=asked, api_key=api_key):
             answer |= {"passes": False, "awaited_approval": awaited}
         return Response(answer | described)
 

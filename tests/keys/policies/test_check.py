@@ -15,6 +15,7 @@ from keys.policies.check import Denied, Permit, policy_check, use_permits
 from keys.policies.claims import Count
 from keys.policies.request import ACTIONS, GuardedCall
 from tests.api import Api, error_of
+from tests.keys.factories import new_active_key
 from tests.keys.policed import SIGN, Fields, bind, decide_waiting_call, passes, policy_of, rule
 from tests.life import Vertex, in_parallel, start_blocked
 
@@ -160,6 +161,23 @@ def test_dry_run_counts_nothing_and_asks_no_operator(key: KeyShare, alice: Api, 
     assert not RuleCount.objects.exists()
     assert not Event.objects.filter(action="policy.denied").exists()
     assert error_of(bob.call("POST /policies/evaluate", body)) == (400, "key_id_not_exists")
+
+
+@pytest.mark.parametrize("action", ["export", "backup", "delete"])
+def test_dry_run_says_that_operators_must_approve(alice: Api, admin: Api, settings: Any, action: Any) -> None:
+    settings.VERTEX_TWO_PERSON, key = False, new_active_key(alice)
+    fields = {"export_to": "vtx1" + "11" * 36} if action == "export" else {}
+    body = {"key_id": str(key.id), "action": action, "request": fields}
+    answer = alice.call("POST /policies/evaluate", body).json()
+    assert (answer["passes"], "operators must approve" in answer["awaited_approval"]) == (False, True)
+    room = {"room_uuid": "room", "relay_address": None} if action == "export" else {}
+    token = str(alice.token).partition("_")[0]
+    with pytest.raises(Denied) as denied:
+        policy_check(
+            share=key, action=action, fields={"key_id": key.id, **fields, **room}, operators=True, api_key=token
+        )
+    assert admin.call(f"POST /decisions/{denied.value.decision_id}/approve", {}).status_code == 200
+    assert alice.call("POST /policies/evaluate", body).json() == {"passes": True, "verdicts": []}
 
 
 @pytest.mark.parametrize(

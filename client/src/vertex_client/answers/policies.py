@@ -89,7 +89,7 @@ class Evaluation:
     sentence: str | None = None
     warnings: tuple[str, ...] | None = None
     unreadable: str | None = None
-    awaited_approval: str | None = None  # why operators must first approve a reshare
+    awaited_approval: str | None = None  # why operators must first approve the call
 
 
 @dataclass(frozen=True)
