@@ -59,7 +59,7 @@ class PeerOutcomeSerializer(serializers.Serializer[Any]):
             silent="It has not responded through any relay.",
             failed="It started but didn't finish, possibly because of another party.",
             unreachable="It has not accepted this vertex's card, has suspended this vertex, or has been down for ten "
-            "minutes.",
+            "minutes. If it has never answered, and this is no signature, `err_type` is `card_not_accepted`.",
             clock="Its database clock is more than 15 minutes off this vertex's.",
             changing="It stayed one reshare ahead or behind until the request expired.",
             suspended="It is suspended at this vertex.",

@@ -13,7 +13,7 @@ from audit.models import Decision
 from audit.names import uuids_in
 from keys import clock
 from keys.sessions import relays
-from peers.models import Plan
+from peers.models import Activity, Plan
 from peers.plans import driving, facts, own_part, relay_choice
 from peers.plans.causes import PlanRefusal
 from peers.plans.content import parse
@@ -26,12 +26,18 @@ from reshare.orders.kept_backups import Waiting
 from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
+# The cause of `unreachable` for a peer that has never sent a letter. It opens its letterbox when it accepts the card.
+CARD_NOT_ACCEPTED = "card_not_accepted"
 _MISSING = {
     "silent": "no response from {} through relay {}",
     "not_asked": "this vertex has not contacted {} yet, so check this vertex's workers and `listen` process",
     "unreachable": (
         "{} can't be reached through relay {}: either it is down, it has suspended this vertex or not accepted its "
         "card, or the relay has lost its data"
+    ),
+    CARD_NOT_ACCEPTED: (
+        "{} has not accepted this vertex's card, unless it has been down since: send its operators the output of "
+        "`vertex card`"
     ),
     "suspended": "{} is suspended here",
     "approval": "the operators of {} have not decided yet",
@@ -118,8 +124,14 @@ def _outcomes(state: PlanState, *, own_backups: bool = True) -> dict[str, dict[s
         may_wait = outcome == "ready" and state.plan.ended_at is None and (own_backups or heard is not None)
         if may_wait and (backups := _backups_decision(state, vertex)):
             waiting = backups.to_data()
+        if outcome == "unreachable" and _has_never_answered(state, vertex):
+            waiting = {"err_type": CARD_NOT_ACCEPTED}
         found[vertex] = {"name": state.members.name(vertex), "outcome": outcome, **waiting}
     return found
+
+
+def _has_never_answered(state: PlanState, vertex: str) -> bool:
+    return Activity.objects.filter(peer__name=state.members.name(vertex), last_contact=None).exists()
 
 
 def _backups_decision(state: PlanState, vertex: str) -> Waiting | None:
@@ -140,7 +152,7 @@ def missing_of(state: PlanState) -> str:
     chosen, missing = relay_choice.chosen(state), []
     silent = {url: relay_choice.silent_at(state, url) for url in {*relays.urls(), chosen} if state.drives}
     for vertex, shown in sorted(_outcomes(state).items(), key=lambda pair: pair[1]["name"].lower()):
-        outcome = shown["outcome"]
+        outcome = shown.get("err_type", shown["outcome"])
         if outcome not in _MISSING and vertex in silent.get(chosen, ()):  # it has answered earlier, or elsewhere
             outcome = "not_asked" if driving.is_behind(state, vertex) else "silent"
         if outcome in _MISSING:

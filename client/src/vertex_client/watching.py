@@ -27,6 +27,7 @@ MISSING = {
     "silent": "a response from {}",
     "not_asked": "this vertex to ask {}",
     "unreachable": "{}, which can't be reached",
+    "card_not_accepted": "the operators of {} to accept this vertex's card",
     "suspended": "{}, which is suspended here",
     "approval": "approval by the operators of {}",
     "paused": "the operators of {} to resume",
@@ -90,7 +91,7 @@ def missing_steps(moves: Sequence[Move], peers: Sequence[PeerOutcome] = (), deci
 def _missing(going: Sequence[Move], vertices: Sequence[PeerOutcome], decision_id: str | None) -> str:
     steps = []
     for outcome, text in MISSING.items():
-        if names := sorted({each.name for each in vertices if each.outcome == outcome}):
+        if names := sorted({each.name for each in vertices if each.cause == outcome}):
             steps.append(text.format(", ".join(names)))
     if decision_id is not None:
         steps.append(f"this vertex's decision {decision_id}")

@@ -31,6 +31,7 @@ _OUTCOMES = {
     "silent": _Outcome("no answer yet", "warn", "an answer from {}"),
     "not_asked": _Outcome("not asked yet", "warn", "this vertex's request to {}"),
     "unreachable": _Outcome("can't be reached", "bad", "an answer from {}"),
+    "card_not_accepted": _Outcome("hasn't accepted your card", "bad", "the acceptance of this vertex's card at {}"),
     "suspended": _Outcome("suspended here", "bad", "the end of the suspension of {}"),
     "checked": _Outcome("has checked it", "busy"),
     "approval": _Outcome("operators must approve", "warn", "the approval of {}"),
@@ -199,7 +200,7 @@ def vertex_rows(state: PlanState, outcomes: Iterable[Mapping[str, str]]) -> list
 
 
 def _outcome(vertex: Mapping[str, str]) -> _Outcome:
-    return _OUTCOMES.get(vertex["outcome"]) or _Outcome(vertex["outcome"], "gone")
+    return _OUTCOMES.get(vertex.get("err_type", vertex["outcome"])) or _Outcome(vertex["outcome"], "gone")
 
 
 def asker(actor: str, names: Mapping[str, str]) -> Text:

@@ -11,7 +11,10 @@ import pytest
 from django.db.models import F
 from django.utils import timezone
 from pytest_django import Settings
+from vertex_client.answers.common import PeerOutcome
+from vertex_client.watching import missing_steps
 
+from console.toolkit.wording.plans import missing_answers, missing_text
 from keys.models import ProtocolSession
 from keys.sessions import relay_health, relays, rooms, services
 from keys.sessions.relay_health import Service
@@ -19,11 +22,12 @@ from keys.sessions.sweep import sweep
 from peers.letters import sending
 from peers.letters.kinds import Settled
 from peers.letters.plan_kinds import Ask, AttemptRoom, End, Position, Start
-from peers.models import Plan
+from peers.models import Activity, Plan
 from peers.plans import attempts, orders, progress, requests, state, steps
 from peers.plans.attempts import _open_session
 from relay.client import RelayUnavailable
 from reshare.models import Reshare
+from tests.api import Api
 from tests.life import MemoryRelay
 from tests.peers.plans.scene import Scene
 
@@ -230,6 +234,7 @@ SILENCES: dict[str, tuple[dict[str, Any], int, str, str]] = {
 def test_missing_answer_is_reported_with_its_true_cause(network: Network, case: str) -> None:
     changes, away, outcome, text = SILENCES[case]
     vars(network).update(changes)
+    Activity.objects.update(last_contact=timezone.now() - timedelta(days=1))
     plan = network.refresh()
     assert {each["outcome"] for each in progress.progress_of(plan.operation_id)["peers"]} == {"not_asked"}
     network.run(plan, 6, "checked", silent="c")
@@ -238,6 +243,18 @@ def test_missing_answer_is_reported_with_its_true_cause(network: Network, case: 
     assert error.peers == [{"name": "b", "outcome": "checked"}, {"name": "c", "outcome": outcome}]
     assert text in error.message
     assert "new Idempotency-Key" in error.message
+
+
+def test_peer_that_never_opened_its_letterbox_has_not_accepted_the_card(network: Network, alice: Api) -> None:
+    network.uses = {"b": "123", "c": ""}
+    alice.call("POST /ecdsa/keygen", {"parties": ["a", "b", "c"], "threshold": 2}, prefer="respond-async")
+    network.run(plan := Plan.objects.get(), 6, "checked", silent="c")
+    error = progress.unfinished_error(plan.operation_id)
+    assert error.peers[1] == {"name": "c", "outcome": "unreachable", "err_type": "card_not_accepted"}
+    assert alice.call(f"GET /operations/{plan.operation_id}").json()["peers"] == error.peers
+    assert "c has not accepted this vertex's card" in error.message
+    assert "card" in missing_text(missing_answers(error.peers))
+    assert "card" in missing_steps([], [PeerOutcome(**peer) for peer in error.peers])
 
 
 def test_outage_of_the_only_relay_costs_no_attempt(network: Network, settings: Settings) -> None:

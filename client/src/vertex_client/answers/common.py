@@ -9,6 +9,7 @@ T = TypeVar("T")
 
 Scheme = Literal["ecdsa", "ed25519", "bip340"]
 SCHEMES: tuple[Scheme, ...] = ("ecdsa", "ed25519", "bip340")
+CARD_NOT_ACCEPTED = "card_not_accepted"
 
 _OUTCOMES = {
     "ready": "was ready",
@@ -76,7 +77,14 @@ class PeerOutcome:
     decision_id: str | None = None
     until: str | None = None
 
+    @property
+    def cause(self) -> str:
+        """The outcome, or `card_not_accepted` for an unreachable peer that has never answered this vertex."""
+        return CARD_NOT_ACCEPTED if self.err_type == CARD_NOT_ACCEPTED else self.outcome
+
     def __str__(self) -> str:
+        if self.cause == CARD_NOT_ACCEPTED:
+            return f"{self.name} has not accepted this vertex's card"
         if self.until is not None:
             return f"{self.name} is waiting for {backups_step('its', self.decision_id, self.until)}"
         detail = f"decision {self.decision_id}" if self.decision_id else self.err_type
