@@ -12,11 +12,12 @@ import json
 import re
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
+from itertools import islice
 from pathlib import Path
 from typing import TypeVar
 
 from vertex_input.errors import InputError
-from vertex_input.inputs import Lines, is_json, name_of, not_json, read_input
+from vertex_input.inputs import Lines, is_json, mail_damage, name_of, not_json, read_input
 
 from audit import chain
 from audit.heads import OWN, PREFIX, Head, PublicKey
@@ -106,7 +107,7 @@ class Events:
             except ValueError:
                 if is_json(line):
                     raise
-                self._skip(not_json(part.name, number))
+                self._skip(self.damage or not_json(part, number))
 
     def _skip(self, damage: str) -> None:
         self.damage, self._skipped = self.damage or damage, True
@@ -118,7 +119,9 @@ def read_heads(path: Path) -> tuple[Head, ...]:
     The file can contain a peer's output of `vertex audit_heads`, answers of `GET /audit/head`, or an exported log.
     """
     with _readable(f"{name_of(path)}: "):
-        heads = tuple(_heads(_lines(Lines(path, MAX_LINE))))
+        lines = Lines(path, MAX_LINE)
+        with _naming_mail_damage(line for _, line in lines):
+            heads = tuple(_heads(_lines(lines)))
     if not heads:
         raise UnreadableInput(f"{name_of(path)}: the file contains no signed head")
     return heads
@@ -127,8 +130,9 @@ def read_heads(path: Path) -> tuple[Head, ...]:
 def read_key(path: Path) -> PublicKey:
     """Return the public key in a PEM file. Raise UnreadableInput if there is no P-256 key in it."""
     with _readable(f"{name_of(path)}: "):
-        lines = filter(None, map(str.strip, read_input(path).splitlines()))
-        return PublicKey.from_pem("\n".join(lines).encode())
+        lines = list(filter(None, map(str.strip, read_input(path).splitlines())))
+        with _naming_mail_damage(lines):
+            return PublicKey.from_pem("\n".join(lines).encode())
 
 
 def _heads(lines: Iterator[tuple[int, str]]) -> Iterator[Head]:
@@ -177,6 +181,17 @@ def _lines(part: Lines) -> Iterator[tuple[int, str]]:
             raise UnreadableInput(f"{part.name} has format {stated[1]}, and {known}: upgrade Vertex")
         if line != SEGMENT_HEADER:
             yield number, line
+
+
+@contextmanager
+def _naming_mail_damage(lines: Iterable[str]) -> Iterator[None]:
+    """Replace a ValueError's message if the first lines show that mail or chat has changed the file."""
+    try:
+        yield
+    except ValueError as error:
+        if cause := mail_damage(islice(lines, 100)):
+            raise ValueError(cause) from error
+        raise
 
 
 @contextmanager

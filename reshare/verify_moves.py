@@ -1,4 +1,4 @@
-"""`vertex verify_moves FILE` checks a proof for auditors and prints its report, without settings or Django.
+"""`vertex verify_moves FILE…` checks proofs for auditors and prints one report, without settings or Django.
 
 The exit status is 0 if every key is settled, and the given cards name all parties. It is 1 if not, or if the file is
 forged. It is 2 if nothing was checked, because the file or a card can't be read, or the file has a newer format.
@@ -11,6 +11,7 @@ import re
 import sys
 from argparse import ArgumentParser
 from collections.abc import Iterable, Iterator
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -33,7 +34,8 @@ _START = re.compile(r"[\s>]*".join(PREFIX))
 
 
 def add_arguments(parser: ArgumentParser) -> None:
-    parser.add_argument("file", type=Path, help="proof file from the console or the client, or - for standard input")
+    proofs = "proof files from the console or the client, or - for standard input; several are checked together"
+    parser.add_argument("files", type=Path, nargs="*", metavar="PROOF", help=proofs)
     cards = "files containing the companies' cards; fail unless every party matches one of the cards"
     parser.add_argument("--cards", type=Path, nargs="+", action="extend", metavar="FILE", help=cards)
     parser.add_argument("--key", metavar="PUBLIC_KEY", help="fail unless the proof covers this key")
@@ -41,14 +43,24 @@ def add_arguments(parser: ArgumentParser) -> None:
 
 
 def check(
-    *, file: Path, cards: list[Path] | None = None, key: str | None = None, page: Path | None = None, **options: Any
+    *,
+    files: list[Path],
+    cards: list[Path] | None = None,
+    key: str | None = None,
+    page: Path | None = None,
+    **options: Any,
 ) -> Iterator[str]:
     """Yield the lines of the report. Raise Failed unless all keys are settled, and `cards` name all parties."""
+    if not files and cards and len(cards) > 1:  # `--cards` has taken the proof that follows it
+        *cards, last = cards
+        files = [last]
+    if not files:
+        raise _unchecked("name at least one proof, as in `vertex verify_moves proof.jsonl --cards cards.txt`")
     try:
         known = read_cards(cards or ())
     except InputError as error:
         raise _unchecked(error) from error
-    evidence = _verified(file)
+    evidence = _verified(files)
     if key is not None and unquoted(key).lower().removeprefix("0x") not in evidence.keys:
         raise Failed(visible(f"the proof doesn't cover the key {key}: it covers {', '.join([*evidence.keys][:3])}"))
     report = report_of(evidence, known)
@@ -80,7 +92,20 @@ def _write_page(report: Report, path: Path) -> None:
         raise Failed(f"{path} can't be written: {error.strerror}", 2) from error
 
 
-def _verified(file: Path) -> Evidence:
+def _verified(files: list[Path]) -> Evidence:
+    """Verify each proof alone, so that an error names its file, and then all of them together."""
+    proofs = [_opened(file) for file in files]
+    if len(proofs) == 1:
+        return _verified_alone(proofs[0], "the file")
+    for lines in proofs:
+        _verified_alone(lines, lines.name)
+    try:
+        return read_numbered(chain(*proofs))
+    except BadProof as error:
+        raise Failed(visible(f"the proofs contradict each other: {error}")) from error
+
+
+def _opened(file: Path) -> Lines:
     try:
         lines = Lines(file)
         if file.is_file() and file.stat().st_size > MAX_PIPED:
@@ -89,6 +114,10 @@ def _verified(file: Path) -> Evidence:
             raise InputError(f"{lines.name} {cause}: use a proof from the console or `vertex-client report`")
     except InputError as error:
         raise _unchecked(error) from error
+    return lines
+
+
+def _verified_alone(lines: Lines, name: str) -> Evidence:
     readable = _JsonLines(lines)
     try:
         result = read_numbered(readable)
@@ -97,7 +126,7 @@ def _verified(file: Path) -> Evidence:
     except BadProof as error:
         if isinstance(error, Mismatch) and readable.may_lack_lines:
             readable.refuse_damage()
-        raise Failed(visible(f"the file failed verification: {error}")) from error
+        raise Failed(visible(f"{name} failed verification: {error}")) from error
     readable.refuse_damage()
     return result
 
@@ -144,7 +173,7 @@ class _JsonLines:
                 if is_json(line):
                     yield number, line
                 else:
-                    self._damage = self._damage or not_json(self._lines.name, number)
+                    self._damage = self._damage or not_json(self._lines, number)
                     self.may_lack_lines |= "{" in line or not line.isascii()
         except InputError as error:
             self._damage, self.may_lack_lines = self._damage or str(error), True
@@ -176,7 +205,9 @@ def read_cards(paths: Iterable[Path]) -> dict[str, str]:
 
 def _cards_in(text: str, name: str) -> list[Card]:
     if '"vertex-moves/' in text:
-        raise InputError(f"{name} is a proof, not a card file: get each card from its company")
+        raise InputError(
+            f"{name} is a proof, not a card file: name proofs before --cards, and get each card from its company"
+        )
     try:
         return [parse_card(text)]
     except BadCard:

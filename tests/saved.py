@@ -21,6 +21,20 @@ def saved_forms(text):
     }
 
 
+def mailed_forms(text):
+    """Return the bytes of each form that mail and chat give a text, with the words that must name the cause."""
+    lines = text.splitlines()
+    forms = {
+        "quoted": ("".join(f"> {line}\n" for line in lines), "quoted with `>`"),
+        "fenced": (f"```json\n{text}\n```\n", "code fence"),
+    }
+    for width in (76, 998):
+        if max(map(len, lines)) > width:
+            wrapped = (line[start : start + width] for line in lines for start in range(0, len(line), width))
+            forms[f"wrapped at {width}"] = ("\r\n".join(wrapped), "lines were wrapped")
+    return {form: (damaged.encode(), cause) for form, (damaged, cause) in forms.items()}
+
+
 def pipe_in(monkeypatch, data):
     """Make these bytes the standard input."""
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(data)))

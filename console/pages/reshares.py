@@ -15,6 +15,7 @@ from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 from unfold.decorators import display
 from unfold.widgets import UnfoldAdminTextareaWidget
+from vertex_input.inputs import mail_damage
 from vertex_input.values import items
 
 from audit import searching
@@ -70,6 +71,8 @@ class ReceiptsForm(forms.Form):
 
     def clean_bundle(self) -> Bundle:
         lines = items(searching.cleaned(self.cleaned_data["bundle"]))
+        if cause := mail_damage(lines):
+            raise forms.ValidationError(f"The text can't be read: {cause}.")
         if not 0 < len(lines) <= MAX_RECEIPTS + 1:
             raise forms.ValidationError(f"Paste the text from another vertex, with at most {MAX_RECEIPTS} receipts.")
         preimage, *receipts = [_bytes_in(line, number) for number, line in enumerate(lines, 1)]

@@ -12,6 +12,7 @@ import msgspec
 from django.db.models import F, Q
 from vertex_input.errors import InputError
 from vertex_input.files import decode
+from vertex_input.inputs import is_json, mail_damage
 
 from audit.holdings import SHORTEST_PAUSE
 from audit.models import Holding
@@ -76,6 +77,8 @@ def read(data: bytes) -> list[LedgerEntry]:
         raise _refusal(str(error)) from error
     if not text:
         raise _refusal("the file is empty: download it again")
+    if not is_json(text) and (cause := mail_damage(text.splitlines())):
+        raise _refusal(f"the file can't be read: {cause}")
     if not text.startswith("{"):
         preimage, *receipts = text.split()
         return _of_bundle(preimage, receipts)

@@ -12,7 +12,7 @@ from audit.chain import EMPTY
 from audit.verify import main
 from tests.audit.test_exported import CHECKOUT
 from tests.audit.test_segment_format import NEWER, STORED
-from tests.saved import pipe_in, saved_forms, unreadable_files
+from tests.saved import mailed_forms, pipe_in, saved_forms, unreadable_files
 
 KEY = STORED.with_suffix(".pub")
 LOG = '{"format":"vertex-audit-segment/1"}\n' + STORED.read_text()
@@ -69,6 +69,15 @@ def test_log_is_read_from_a_pipe(run):
 def test_saved_key_gives_the_same_result(run, saved):
     for form, data in saved_forms(KEY.read_text()).items():
         assert run(STORED, "--key", saved(data)) == run(STORED, "--key", KEY), form
+
+
+@pytest.mark.parametrize("place", ["log", "--key", "--against"])
+def test_mailed_file_is_read_or_refused_with_its_cause(run, saved, place):
+    text = {"log": LOG, "--key": KEY.read_text(), "--against": json.dumps(ANSWER)}[place]
+    for form, (data, cause) in mailed_forms(text).items():
+        arguments = {"log": STORED, "--key": KEY, place: saved(data)}
+        code, printed = run(arguments.pop("log"), *(each for pair in arguments.items() for each in pair))
+        assert code == 0 or (code, cause in printed) == (2, True), (form, printed)
 
 
 def test_saved_heads_still_reveal_a_cut(run, saved):

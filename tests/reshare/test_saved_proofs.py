@@ -9,7 +9,7 @@ import pytest
 from django.core.management import CommandError, call_command
 
 from tests.reshare.test_proof_format import STORED
-from tests.saved import pipe_in, saved_forms, unreadable_files
+from tests.saved import mailed_forms, pipe_in, saved_forms, unreadable_files
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 PROOF = STORED.read_text()
@@ -19,12 +19,12 @@ SOUND = "only the cards are missing"
 
 @pytest.fixture
 def run(capsys, tmp_path):
-    def verify(proof):
+    def verify(proof, *more):
         if isinstance(proof, bytes):
             (tmp_path / "proof").write_bytes(proof)
             proof = tmp_path / "proof"
         try:
-            call_command("verify_moves", proof)
+            call_command("verify_moves", proof, *more)
         except CommandError as error:
             # No vertex has signed this proof, so it has no cards. Its best result is that only they are missing.
             code = SOUND if str(error).startswith("no company was verified") else error.returncode
@@ -44,6 +44,24 @@ def test_saved_proof_gives_the_same_result_and_a_change_is_still_detected(run, m
     for form, data in saved_forms(CHANGED).items():
         code, printed = run(data)
         assert (code, "old or new parties" in printed) == (1, True), form
+
+
+def test_mailed_proof_is_refused_with_its_cause(run):
+    for form, (data, cause) in mailed_forms(PROOF).items():
+        code, printed = run(data)
+        assert (code, cause in printed) == (2, True), (form, printed)
+
+
+def test_proofs_that_cannot_be_joined_are_read_from_several_files(run, tmp_path):
+    first, second, changed = (tmp_path / name for name in ("first", "second", "changed"))
+    first.write_text(PROOF.rstrip())
+    second.write_bytes(PROOF.encode("utf-16"))
+    changed.write_text(PROOF.replace('"name": "', '"name": "not shown: '))
+    assert run(first, second) == run(STORED)
+    code, printed = run(first, changed)
+    assert (code, f"{changed} failed verification" in printed) == (1, True)
+    code, printed = run((PROOF.rstrip() + PROOF).encode())
+    assert (code, "joined without a line break" in printed) == (2, True)
 
 
 def test_error_counts_blank_lines_too(run):

@@ -5,11 +5,13 @@ Each function raises InputError with the input's name and the cause.
 
 import io
 import json
+import re
 import shutil
 import sys
 import weakref
-from collections.abc import Iterator
-from contextlib import nullcontext
+from collections.abc import Iterable, Iterator
+from contextlib import nullcontext, suppress
+from itertools import dropwhile, islice, pairwise
 from pathlib import Path
 from tempfile import mkdtemp
 from typing import Any, BinaryIO
@@ -20,6 +22,8 @@ from vertex_input.errors import InputError
 STANDARD_INPUT = Path("-")
 MAX_PIPED = 1 << 30  # bytes of a pipe that is read line by line
 _CHUNK = 1 << 20
+_NARROWEST = 60  # columns at which a mail program wraps
+_HEX = re.compile("[0-9a-f]+")
 
 
 def name_of(path: Path) -> str:
@@ -55,7 +59,8 @@ def parse_json(text: str, name: str) -> Any:
     try:
         return json.loads(text, object_pairs_hook=unique)
     except ValueError as error:
-        raise InputError(f"{name} is not valid JSON: {error}") from None
+        hint = f". It looks as if {cause}" if (cause := mail_damage(text.splitlines())) else ""
+        raise InputError(f"{name} is not valid JSON: {error}{hint}") from None
     except RecursionError:
         raise InputError(f"{name} is nested too deeply") from None
 
@@ -70,10 +75,42 @@ def is_json(line: str) -> bool:
         return True
 
 
-def not_json(name: str, number: int) -> str:
-    """Return the message about a line that is not JSON, with the likely causes."""
-    causes = "it contains another program's output, or was wrapped or truncated"
-    return f"{name}, line {number} is not JSON: probably {causes}"
+def not_json(lines: "Lines", number: int) -> str:
+    """Return the message about a line that is not JSON, with its cause or the likely ones."""
+    start = f"{lines.name}, line {number} is not JSON"
+    with suppress(InputError):
+        rest = [line for _, line in islice(dropwhile(lambda each: each[0] < number, lines), 2)]
+        if cause := mail_damage(rest):
+            return f"{start}: {cause}"
+        if "}{" in rest[0] and is_json(f"[{rest[0].replace('}{', '},{')}]"):
+            return f"{start}: two files were joined without a line break, so pass them separately"
+    return f"{start}: probably it contains another program's output, or was wrapped or truncated"
+
+
+def mail_damage(lines: Iterable[str]) -> str | None:
+    """Return what mail or chat has done to the lines of a file that can't be read, and the remedy, or None."""
+    lines = list(filter(None, map(str.strip, lines)))
+    if any(line.startswith(">") for line in lines):
+        cause = "its lines are quoted with `>`"
+    elif any(line.startswith("```") for line in lines):
+        cause = "it is inside a code fence (```)"
+    elif any(_is_cut_in_text(*pair) for pair in pairwise(lines)) or _is_cut_in_hex(lines):
+        cause = "its lines were wrapped"
+    else:
+        return None
+    return f"{cause}, probably by mail or chat. Have the original sent as an attachment"
+
+
+def _is_cut_in_text(line: str, following: str) -> bool:
+    """Return whether a line of JSON ends inside a string, or has the same length as the next piece of it."""
+    is_open = re.sub(r"\\.", "", line).count('"') % 2 == 1
+    is_as_long = line.startswith("{") and len(line) == len(following) and not line.endswith("}")
+    return len(line) >= _NARROWEST and (is_open or is_as_long) and not is_json(following)
+
+
+def _is_cut_in_hex(lines: list[str]) -> bool:
+    """Return whether hex begins with two lines of equal length. In a reshare's receipts, the first is much longer."""
+    return len(lines) > 1 and _NARROWEST <= len(lines[0]) == len(lines[1]) and bool(_HEX.fullmatch(lines[0]))
 
 
 class Lines:

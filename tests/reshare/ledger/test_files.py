@@ -6,14 +6,15 @@ import msgspec
 import pytest
 from django.core.files.uploadedfile import SimpleUploadedFile
 
-from console.pages.reshares import as_text
+from console.pages.reshares import ReceiptsForm, as_text
 from keys.models import Receipt
 from reshare import verify_moves
 from reshare.ledger import files
 from reshare.models import Reshare
 from reshare.services.receive_receipts import bundle_of
 from tests.console.pages import visible
-from tests.saved import saved_forms
+from tests.saved import mailed_forms, saved_forms
+from vertex.errors import ApiError
 
 pytestmark = pytest.mark.long
 PAGE = "/console/audit/deletion/receipts/"
@@ -71,6 +72,12 @@ def test_only_a_valid_file_erases_and_its_answer_completes_the_other_ledger(site
         changed(good, gid=flipped): "different generation",
         changed(good, declarations=lambda x: [b"x"]): "not a declaration",
     }
+    for text in (good.decode(), as_text(bundle)):
+        for data, cause in mailed_forms(text).values():
+            with pytest.raises(ApiError, match=cause):
+                files.read(data)
+    for data, cause in mailed_forms(as_text(bundle)).values():
+        assert cause in ReceiptsForm({"bundle": data.decode()}).errors["bundle"][0]
     sites.become("c")
     stored = Receipt.objects.count()
     for data, cause in refused.items():

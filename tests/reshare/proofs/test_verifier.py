@@ -51,6 +51,13 @@ def test_stored_proof_is_verified_without_django(tmp_path):
     assert all("Left: c. Joined: d." in each for each in (proven, (tmp_path / "page").read_text()))
 
 
+def test_cards_may_come_before_the_proof(capsys):
+    proof, cards = str(STORED / "moves-2.jsonl"), str(STORED / "cards-2.txt")
+    assert verify_moves.main(["--cards", cards, proof]) == verify_moves.main([proof, "--cards", cards]) == 5
+    assert verify_moves.main(["--cards", cards]) == 2
+    assert "name at least one proof" in capsys.readouterr().err
+
+
 def test_names_come_from_cards_and_never_from_the_file(run):
     renamed = PROOF.replace(':"c"', ':"bank] [x"')
     assert run(renamed) == run()
