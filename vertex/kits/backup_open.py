@@ -44,7 +44,9 @@ def add_arguments(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--vertex", help="the vertex's box key in hex, shown in the error that it returns for an encrypted backup"
     )
-    parser.add_argument("--out", type=Path, help="new file for the re-encrypted backup (default: standard output)")
+    parser.add_argument(
+        "--out", type=Path, help="new file for the re-encrypted backup or the new public key (default: standard output)"
+    )
 
 
 def perform(
@@ -58,14 +60,18 @@ def perform(
     out: Path | None = None,
     **options: Any,
 ) -> Iterator[str]:
-    """Yield the backup for the vertex unless it goes to `out`, or the public half of a new key. Raise Failed."""
+    """Yield the backup for the vertex or the public half of a new key, unless it goes to `out`. Raise Failed."""
     try:
+        if out:
+            check_new(out)
         if new:
-            yield _new_key(key, passphrase_file, no_passphrase=no_passphrase)
-        elif out:
-            write_new(out, f"{_reseal(backup, key, passphrase_file, vertex)}\n", secret=False)
+            text = _new_key(key, passphrase_file, no_passphrase=no_passphrase)
         else:
-            yield _reseal(backup, key, passphrase_file, vertex)
+            text = _reseal(backup, key, passphrase_file, vertex)
+        if out:
+            write_new(out, f"{text}\n", secret=False)
+        else:
+            yield text
     except (InputError, Malformed, SealError) as error:
         failure = "the key could not be created" if new else "the backup could not be opened"
         raise Failed(f"{failure}: {error}") from error

@@ -77,6 +77,16 @@ def test_new_key_is_not_written_unencrypted_unless_asked(tmp_path):
     assert not (tmp_path / "key").exists()
 
 
+def test_new_key_writes_its_public_key_to_out(tmp_path, capsys):
+    key, out = tmp_path / "key", tmp_path / "out"
+    call_command("backup_open", "--new", "--no-passphrase", "--key", str(key), "--out", str(out))
+    private = X25519PrivateKey.from_private_bytes(bytes.fromhex(key.read_text()))
+    assert (out.read_text(), capsys.readouterr().out) == (private.public_key().public_bytes_raw().hex() + "\n", "")
+    with pytest.raises(CommandError, match="out"):
+        call_command("backup_open", "--new", "--no-passphrase", "--key", str(tmp_path / "other"), "--out", str(out))
+    assert not (tmp_path / "other").exists()
+
+
 def test_new_key_opens_a_backup_only_with_its_passphrase(run, tmp_path, capsys):
     key, right, wrong, out = (tmp_path / name for name in ("new", "right", "wrong", "out"))
     right.write_text("correct horse\n")
