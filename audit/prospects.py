@@ -1,4 +1,4 @@
-"""The ledger's warnings about open decisions. `node.apps` registers a function for each kind that has some."""
+"""The warnings of the ledger and of wallets about open decisions. `node.apps` registers their functions."""
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
@@ -9,12 +9,12 @@ from audit.risks import Risk
 Statement = Mapping[str, Any]
 Prospects = Callable[[Mapping[str, Statement]], Mapping[str, list[Risk]]]  # both by subject
 
-_BY_KIND: dict[str, Prospects] = {}
+_BY_KIND = defaultdict[str, list[Prospects]](list)
 
 
 def register(kind: str, prospects: Prospects) -> None:
-    """Set the function that returns the warnings about decisions of one kind, with a fixed number of queries."""
-    _BY_KIND[kind] = prospects
+    """Add a function that returns the warnings about decisions of one kind, with a fixed number of queries."""
+    _BY_KIND[kind].append(prospects)
 
 
 def warnings_about(decisions: Iterable[tuple[str, str, Statement]]) -> dict[tuple[str, str], list[Risk]]:
@@ -23,4 +23,9 @@ def warnings_about(decisions: Iterable[tuple[str, str, Statement]]) -> dict[tupl
     for kind, subject, statement in decisions:
         if kind in _BY_KIND:
             asked[kind][subject] = statement
-    return {(kind, subject): texts for kind in asked for subject, texts in _BY_KIND[kind](asked[kind]).items()}
+    found: dict[tuple[str, str], list[Risk]] = {}
+    for kind, statements in asked.items():
+        for prospects in _BY_KIND[kind]:
+            for subject, risks in prospects(statements).items():
+                found.setdefault((kind, subject), []).extend(risks)
+    return found

@@ -136,17 +136,19 @@ def _bind_questions() -> None:
     from peers import as_callers, revived
     from peers.kits import custodians
     from peers.names import PeerDirectory
-    from peers.plans import progress, terms
+    from peers.plans import accounts, progress, terms
     from peers.selectors import subject_names
     from reshare.history.event_search import events_of_attempt
     from reshare.ledger.prospects import of_calls, of_deletions, of_moves, of_reshare_calls
     from reshare.ledger.selectors import names as holding_names
     from reshare.names import names as reshare_names
     from reshare.services import move_keys
+    from wallets.ethereum import handover
     from wallets.ethereum.payments import approvals, states
     from wallets.history.notes import has_other_version
 
     changes.register_promise(terms.awaited_keys)
+    accounts.register(handover.RegisteredAccounts())
     callers.register(as_callers.lock_named)
     peer_names.register(PeerDirectory())
     selectors.register_attempt_search(events_of_attempt)
@@ -165,6 +167,7 @@ def _bind_questions() -> None:
 
     prospects.register("deletion", of_deletions)
     prospects.register("move", of_moves)
+    prospects.register("move", handover.unmined_in_moves)
     prospects.register("reshare", of_reshare_calls)
     prospects.register("delete", of_calls)
 

@@ -1,14 +1,17 @@
 """The risks of changing a key's quorum: one assessment for rooms and for requests through one vertex.
 
 A request through one vertex is refused for the kinds in `REFUSED`. In rooms, operators see each as a danger before they
-approve, and only `newly_signing_alone` is refused. This module does no I/O.
+approve, and only `newly_signing_alone` is refused. `assess_losses` compares the holders' safeguards, which only
+requests through one vertex state. This module does no I/O.
 """
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import NamedTuple
+from typing import Annotated, NamedTuple
+
+from msgspec import Meta, Struct
 
 from audit.risks import Rank
 from mpc.quorums import deletions_range
@@ -153,6 +156,41 @@ class QuorumRisk(NamedTuple):
         return WORDS[self.kind].text.format(who=name(self.holders), number=self.number, limit=self.limit)
 
 
+class StatedRule(Struct, frozen=True, omit_defaults=True):
+    """A holder's rule. Rules that refuse the same requests have the same `id`, whatever their names."""
+
+    id: Annotated[str, Meta(pattern=r"\A[0-9a-f]{16}\Z")]
+    name: Annotated[str, Meta(max_length=200)] = ""
+    kind: Annotated[str, Meta(max_length=20)] = ""
+
+
+@dataclass(frozen=True)
+class Safeguards:
+    """The refresh schedule and the rules that an old holder has for a key. `rules` is None if they are unknown."""
+
+    holder: str
+    refresh_days: int | None = None
+    rules: Sequence[StatedRule] | None = None
+
+
+class LossKind(StrEnum):
+    SCHEDULE = "schedule"  # every `days`, whereas the staying holders have `remaining_days`
+    RULE = "rule"  # no staying holder is known to have this `rule`
+    UNKNOWN = "unknown"  # a leaving holder's rules are unknown
+    RULES_CONFLICT = "rules_conflict"  # for this `reason`, the joining `holders` couldn't sign under all old rules
+
+
+class Loss(Struct, frozen=True, omit_defaults=True):
+    """A safeguard that leaves with these `holders`, unless a joining vertex takes it over."""
+
+    kind: LossKind
+    holders: tuple[str, ...]
+    days: int | None = None
+    remaining_days: int | None = None
+    rule: StatedRule | None = None
+    reason: str = ""
+
+
 def old_needed(parties: int, threshold: int) -> int:
     """Return how many old parties must take part: enough to deal the key, and enough to delete the old quorum."""
     return max(threshold, deletions_range(parties, threshold)[0])
@@ -164,6 +202,27 @@ def assess(old: Quorum, new: Quorum, deletions_required: int = 0) -> list[Quorum
     if old.holders:
         risks += [*_of_absence(old, new, deletions_required), *_of_thresholds(old, new)]
     return sorted(risks, key=lambda risk: list(RiskKind).index(risk.kind))
+
+
+def assess_losses(leaving: Sequence[Safeguards], staying: Sequence[Safeguards]) -> list[Loss]:
+    """Return what the leaving holders guarantee for a key, and the staying ones don't."""
+    losses = []
+    days, remaining = (
+        min(filter(None, (held.refresh_days for held in side)), default=None) for side in (leaving, staying)
+    )
+    if days is not None and (remaining is None or days < remaining):
+        holders = sorted(held.holder for held in leaving if held.refresh_days == days)
+        losses.append(Loss(LossKind.SCHEDULE, tuple(holders), days, remaining))
+    kept = {rule.id for held in staying for rule in held.rules or ()}
+    lost: dict[str, tuple[StatedRule, set[str]]] = {}
+    for held in leaving:
+        for rule in held.rules or ():
+            if rule.id not in kept:
+                lost.setdefault(rule.id, (rule, set()))[1].add(held.holder)
+    losses += [Loss(LossKind.RULE, tuple(sorted(names)), rule=rule) for rule, names in lost.values()]
+    if unknown := sorted(held.holder for held in leaving if held.rules is None):
+        losses.append(Loss(LossKind.UNKNOWN, tuple(unknown)))
+    return losses
 
 
 def newly_signing_alone(old: Quorum, new: Quorum) -> list[QuorumRisk]:

@@ -17,6 +17,7 @@ from console.toolkit.wording.plans import only_asks_itself
 from keys.models import ApiUser, Policy
 from peers.models import Plan
 from peers.plans.decisions import PlannedMove, terms_of, terms_set
+from peers.plans.losses import PassedRules
 from peers.plans.state import read
 from peers.plans.terms import former_owner
 from vertex.errors import ApiError
@@ -66,6 +67,7 @@ class TermsPage(DecisionPage):
             more=more,
             terms=self.terms,
             former=former,
+            passed_rules=PassedRules(state).of_all_keys(),
         )
 
     @property

@@ -1,5 +1,6 @@
 """The summaries of the decisions about a new key and about a move through one vertex."""
 
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from itertools import chain
@@ -7,8 +8,10 @@ from typing import Any
 
 from django.urls import reverse
 from django.utils.html import format_html
+from vertex_input.repeated_rules import RepeatedRules
 
 from audit.names import uuids_in
+from console.summaries.losses import loss_changes
 from console.summaries.moves import changed_ids, key_list, left_out_advice
 from console.summaries.quorum_risks import (
     NO_RULES,
@@ -16,11 +19,12 @@ from console.summaries.quorum_risks import (
     UNUSUAL,
     forecast_warnings,
     planned_move_warnings,
+    taken_policies,
     terms_warnings,
 )
 from console.summaries.words import may_fold, merged_policies_text, policies_text
 from console.toolkit.wording.day_totals import Policies, lists_every_limit, totals_of_move
-from console.toolkit.wording.labels import Change, Fact, Text, bold, counted, quoted, whole
+from console.toolkit.wording.labels import Change, Fact, Text, bold, counted, joined, quoted, whole
 from console.toolkit.wording.parties import QUORUM, compared_quorums, vertex_label
 from console.toolkit.wording.plans import (
     known,
@@ -130,6 +134,7 @@ def _changes(statement: Statement) -> Iterator[Change]:
         for side, before, after in (("leaving", "yes", "no"), ("joining", "no", "yes")):
             if names := plan["callers"][side]:
                 yield Change(format_html("May {} ask you to sign{}?", listed(names), which), before, after)
+    yield from loss_changes(statement)
     if day := plan.get("outlook", {}).get("day"):
         yield from totals_of_move(
             _applying(statement),
@@ -143,8 +148,7 @@ def _changes(statement: Statement) -> Iterator[Change]:
 def _applying(statement: Statement) -> Policies:
     """Return the policies that the keys have at this vertex, or will have if it joins."""
     terms = statement.get("terms", {})
-    taken = statement["policies"] if terms.get("take_rules", True) else []
-    return [*taken, terms.get("policy"), terms.get("default_policy")]
+    return [*taken_policies(statement), terms.get("policy"), terms.get("default_policy")]
 
 
 def _facts(case: Case) -> Iterator[Fact]:
@@ -194,6 +198,8 @@ def _folds_rules(statement: Statement) -> bool:
         return False
     if "terms" not in statement:
         return may_fold(statement["policies"])
+    if "declined_rules" in statement["terms"]:
+        return False
     shows_limits = statement["terms"]["take_rules"] and "day" in statement["plan"].get("outlook", {})
     return shows_limits and may_fold(statement["policies"], are_passed_on=True)
 
@@ -203,8 +209,24 @@ def _rules(statement: Statement) -> Iterator[Fact]:
     if "terms" not in statement:
         yield "policies", policies_text(policies) if policies else "no rules"
     elif policies:
-        taken = "they apply here" if statement["terms"]["take_rules"] else "they don't apply here"
-        yield f"the other holders' rules ({taken})", merged_policies_text(policies)
+        terms, declined = statement["terms"], statement["terms"].get("declined_rules", ())
+        taken = "they apply here" if terms["take_rules"] else "they don't apply here"
+        applying = taken_policies(statement) if declined else policies
+        if applying:
+            yield f"the other holders' rules ({taken})", merged_policies_text(applying)
+        ids = RepeatedRules([])
+        names = (rule["name"] for policy in policies for rule in policy["rules"] if ids.id_of(rule) in declined)
+        if declined:
+            yield "declined rules", joined(map(quoted, dict.fromkeys(names)))
+        yield from _rule_sources(statement["plan"])
+
+
+def _rule_sources(plan: Statement) -> Iterator[Fact]:
+    by_holders = defaultdict[tuple[str, ...], list[str]](list)
+    for rule in plan.get("passed_rules", ()):
+        by_holders[tuple(rule["holders"])].append(rule["name"])
+    for holders, names in by_holders.items():
+        yield format_html("rules from {}", listed(holders)), joined(map(quoted, names))
 
 
 def _proposed(plan: Statement) -> Iterator[Fact]:
@@ -222,6 +244,11 @@ def _terms(statement: Statement) -> Iterator[Fact]:
     yield _CALLERS, callers or "none"
     for names, titles in terms.get("keys_by_callers", {}).items():
         yield f"keys for {names or 'no peer'}", ", ".join(titles)
+    if accounts := statement["plan"].get("accounts"):
+        yield (
+            "accounts",
+            f"The owner also gets {counted(accounts, 'account')} that the current holders have registered.",
+        )
     if terms["keys_a_day"]:
         same = "with this scheme, quorum, owner, rules and permissions. One operator can end it on the peer's page."
         asker = listed([statement["plan"]["initiator"]])

@@ -9,14 +9,16 @@ from django.utils.html import format_html
 from vertex_input.repeated_rules import RepeatedRules
 
 from audit.risks import Risk, caution, danger, note
+from console.summaries.losses import loss_warnings
 from console.toolkit.forms.terms import in_console_words, without_field
 from console.toolkit.wording.labels import Text, bold, counted, joined, quoted
 from console.toolkit.wording.parties import digits_label, holder_label
 from console.toolkit.wording.plans import absent_text, listed, only_asks_itself
 from console.toolkit.wording.policy_change import unchecked_warnings
 from keys.names import unverified_label
+from keys.policies.received_rules import without_rules
 from peers.plans.quorums import planned_risks
-from reshare.orders.move_decision import CHANGED_KEYS
+from reshare.orders.move_decision import CHANGED_KEYS, NEVER_SIGN
 from reshare.quorum_risks import WORDS, QuorumRisk, RiskKind
 
 Statement = Mapping[str, Any]
@@ -40,6 +42,10 @@ UNUSUAL = {
     "keys_that_need_a_leaving_vertex": (
         "keys that need a leaving vertex",
         note("A leaving vertex must take part", "Make sure it keeps running until the reshare is complete."),
+    ),
+    NEVER_SIGN: (
+        "keys whose rules allow nothing",
+        caution("Under all holders' rules together, you could never sign", "Replace the policy afterwards."),
     ),
     NO_RULES: ("keys without rules", caution("No rule limits what is signed", "Attach a policy afterwards.")),
 }
@@ -90,6 +96,7 @@ def planned_move_warnings(statement: Statement) -> Iterator[Risk]:
             warning = warning._replace(text=absent_text(plan, joins=role == "joins"))
         yield warning
     yield from move_warnings(statement, without=(OTHER_SIZE,) if role == "stays" else (OTHER_SIZE, NO_RULES))
+    yield from loss_warnings(statement)
     if plan["callers"].get("sign_anything"):
         yield _waiver(plan["callers"]["joining"])
     if "terms" in statement:
@@ -98,12 +105,22 @@ def planned_move_warnings(statement: Statement) -> Iterator[Risk]:
         yield from forecast_warnings(statement)
 
 
+def taken_policies(statement: Statement) -> list[Mapping[str, Any]]:
+    """Return those of a statement's policies that apply here afterwards, without the rules that are declined."""
+    terms = statement.get("terms", {})
+    policies = statement["policies"] if terms.get("take_rules", True) else []
+    return [policy for policy in without_rules(policies, terms.get("declined_rules", ())) if policy["rules"]]
+
+
 def terms_warnings(statement: Statement) -> Iterator[Risk]:
     """Yield the warnings about the terms on which this vertex takes its first share."""
     terms, keys = statement["terms"], len(statement["plan"]["keys"])
     for problem in terms["problems"]:
         text = in_console_words(without_field(problem))
         yield caution(f"These settings can't be approved: {text}.", "Change the settings below.")
+    for reason in terms.get("conflicts", ()):
+        text = f"Under these rules you could never sign: {reason}."
+        yield caution(text, "Decline one of them in the settings.")
     if terms["callers_sign_anything"] and terms["callers"]:
         yield _waiver(terms["callers"])
     if statement["policies"] and not terms["take_rules"]:
@@ -124,7 +141,7 @@ def terms_warnings(statement: Statement) -> Iterator[Risk]:
         yield caution(f"You won't accept signing requests from any peer{which}.", advice)
     if not any(terms[field] and terms[field]["rules"] for field in ("policy", "default_policy")):
         some = _number(statement[NO_RULES]) if NO_RULES in statement else 0
-        if without := some if statement["policies"] and terms["take_rules"] else keys:
+        if without := some if taken_policies(statement) else keys:
             what = "your API user can sign" if closed else "is signed"
             which = "this key" if keys == 1 else f"{without} of these {keys} keys"
             yield caution(f"No rule limits what {what} with {which}.", "Choose a policy with limits.")
@@ -175,7 +192,7 @@ def _only_signed_by(statement: Statement) -> Iterator[Risk]:
     terms = statement["terms"]
     own = [terms[field] for field in ("policy", "default_policy") if terms[field]]
     repeated, own_rules = RepeatedRules([*own, *statement["policies"]]), [r for policy in own for r in policy["rules"]]
-    taken = [policy["rules"] for policy in statement["policies"] if terms["take_rules"]] or [[]]
+    taken = [policy["rules"] for policy in taken_policies(statement)] or [[]]
     if len(statement["plan"]["keys"]) == 1:  # it gets all of them
         taken = [list(chain(*taken))]
     for rules in taken:

@@ -6,18 +6,22 @@ reshare, so a move skips the key until its policy is shortened.
 
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 from uuid import UUID
 
 import msgspec
 from django.db import transaction
 from django.db.models import Exists, OuterRef, Q
+from vertex_input.repeated_rules import RepeatedRules
 
 from audit import services as audit
+from keys.chains.rule_sets import names
 from keys.models import ApiUser, KeyShare, Policy, Rule
 from keys.policies.attaching import attach_to_keys, with_other_attempts
 from keys.policies.builtin import KINDS
 from keys.policies.changes import lock_key, lock_keys, lock_rules
+from keys.policies.conflicts import conflict
 from keys.policies.content import why_missing
 from keys.policies.editing import check_server, policy_store, rule_store
 from keys.shares.permissions import POLICY_LOST
@@ -121,6 +125,34 @@ def why_unusable(given: Mapping[str, Any]) -> str:
     except ApiError as error:
         return error.message
     return ""
+
+
+def without_rules(policies: Iterable[Mapping[str, Any]], rule_ids: Collection[str]) -> list[Mapping[str, Any]]:
+    """Return each of these policies without the rules that have one of these ids (`RepeatedRules.id_of`)."""
+    if not rule_ids:
+        return list(policies)
+    ids, unwanted = RepeatedRules([]), set(rule_ids)
+    return [
+        {**policy, "rules": [rule for rule in policy["rules"] if ids.id_of(rule) not in unwanted]}
+        for policy in policies
+    ]
+
+
+def merged_conflict(rules: Iterable[Mapping[str, Any]], scheme: str | None) -> str | None:
+    """Return why a key could never sign under the rules of several parties, or None. Their names must differ.
+
+    Rules that this vertex can't use are skipped. Unlike in one policy, a rule that forbids signing is a conflict,
+    because the party that has it has decided that only for itself.
+    """
+    usable = []
+    for rule in rules:
+        if rule["kind"] in KINDS:
+            with suppress(ApiError):
+                usable.append({**rule, "parameters": _usable_parameters(rule)})
+    actions = (rule for rule in usable if rule["kind"] == "allowed_actions")
+    if forbidding := [rule for rule in actions if "sign" not in rule["parameters"]["actions"]]:
+        return f"no signature satisfies {names(forbidding)}"
+    return conflict(usable, scheme)
 
 
 def _effect(kind: str, parameters: Mapping[str, Any]) -> bytes:

@@ -16,6 +16,9 @@ from msgspec import Meta, Struct
 from keys.models import Policy
 from keys.policies.schedules import shortest
 from peers.plans.content import PlanContent
+from reshare.quorum_risks import StatedRule
+
+MAX_ACCOUNTS = 1_000  # paths that a key passes on
 
 
 class Grant(Struct, frozen=True, omit_defaults=True):
@@ -30,6 +33,8 @@ class Grant(Struct, frozen=True, omit_defaults=True):
     * `refused`: those that are missing in the last statement of a holder that the plan doesn't name.
     * `refresh_days`, `confirms_refresh`: its schedule, and whether a refresh deletes its share without an operator.
     * `knows_signed_by`: set by every joining vertex. Without it, a peer on 0.7.0 refuses a new key with that rule.
+    * `rules`: its rules if a vertex leaves, or None if they are not stated. Only a leaving vertex names them.
+    * `accounts`: its registered derivation paths if a vertex joins. With `more_accounts`, some didn't fit.
     """
 
     callers: list[int] = []
@@ -42,6 +47,9 @@ class Grant(Struct, frozen=True, omit_defaults=True):
     refresh_days: Annotated[int, Meta(ge=1, le=Policy.MAX_REFRESH_DAYS)] | None = None
     confirms_refresh: bool = False
     knows_signed_by: bool = False
+    rules: list[StatedRule] | None = None
+    accounts: Annotated[list[list[Annotated[int, Meta(ge=0, lt=1 << 32)]]], Meta(max_length=MAX_ACCOUNTS)] = []
+    more_accounts: bool = False
 
 
 @dataclass(frozen=True)

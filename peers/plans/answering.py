@@ -256,11 +256,11 @@ def _open(state: PlanState, letter: Ask) -> None:
     for key in state.in_stage("idle"):
         proofs = {vertex: proof for vertex in old if (proof := letter.proofs.get(vertex, {}).get(key.index))}
         party_proofs.take_proofs(state, key, proofs)
-    for vertex in state.others if state.joins else ():
-        if state.content.passes_rules(vertex):
-            if vertex not in letter.rules:
-                raise LetterRefused("invalid")
+    for vertex in filter(state.content.passes_rules, state.others):
+        if vertex in letter.rules:
             party_proofs.take_rules(state, vertex, letter.rules[vertex])
+        elif state.joins:  # a vertex that stays needs the rules only to warn its operators
+            raise LetterRefused("invalid")
     for vertex, callers in letter.callers.items():
         grants.take(state, vertex, callers)
     own_part.open_plan(state)

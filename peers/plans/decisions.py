@@ -18,7 +18,7 @@ from keys.policies.callers import lock_callers
 from keys.shares.copies import generation_of
 from keys.shares.thefts import record_theft
 from peers.models import Plan
-from peers.plans import facts, grants
+from peers.plans import facts, grants, losses
 from peers.plans.offer import Offer
 from peers.plans.standing import standing_create
 from peers.plans.state import PlanState, changing, read
@@ -133,6 +133,7 @@ class PlannedMove(MoveKeys):
         keys = [{"name": key["name"], "public_key": key["public_key"]} for key in shown]
         statement = question.statement | {"plan": _about(state) | {"keys": keys, "callers": callers}}
         statement |= facts.reason_of(state)
+        statement["plan"] |= losses.summed_up(shown)
         if forecasts := [key["outlook"] for key in shown if "outlook" in key]:
             statement["plan"]["outlook"] = grants.merged(forecasts)
         if state.joins and move.state == Move.State.WAITING:

@@ -240,7 +240,7 @@ def _question(state: PlanState, vertex: str, heard: Heard, *, opens: bool) -> As
         plan.absent,
         open=opens,
         proofs={member: _proofs_of(state, member) for member in proven},
-        rules={member: state.rules[member] for member in passing} if opens and vertex in content.joining else {},
+        rules={member: state.rules[member] for member in passing} if opens and vertex in content.new else {},
         wants_proofs=is_new or lacks,
         request_id=plan.request_id if is_new else "",
         callers=state.callers if opens else {},

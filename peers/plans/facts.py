@@ -16,7 +16,7 @@ from keys.names import store_reported_name
 from keys.party_lists import digits_of
 from keys.policies.check import refusal_now
 from mpc.identity import encode_keygen_id
-from peers.plans import grants, queries
+from peers.plans import grants, losses, queries
 from peers.plans.content import KeyInPlan, PlanContent
 from peers.plans.members import STRANGER
 from peers.plans.moved_kits import facts_about_kits
@@ -118,6 +118,7 @@ def store_key_facts(state: PlanState, *, with_forecast: bool = False) -> None:
     # A peer can name any public key. The user of a joining vertex reads the facts only if operators give it the key.
     reader = None if state.joins or state.plan.move is None else state.plan.move.user
     kits = facts_about_kits(state.content, reader)
+    passed = losses.PassedRules(state) if with_forecast else None
     for key in state.keys:
         facts = _public_facts(state, key, holders)
         facts["received_policies"] = list(map(rules.once, received[key.index]))
@@ -128,8 +129,8 @@ def store_key_facts(state: PlanState, *, with_forecast: bool = False) -> None:
             facts |= {"key_id": str(share.id), "name": share.title, "user": share.user.name, **own[share.id]}
             facts["refused_by"] = refusal_now(share, "reshare", {"key_id": share.id})
             facts["callers"] = successions.of(share, leaving)
-        if with_forecast:
-            facts["outlook"] = grants.forecast_of(state, key)
+        if passed is not None:
+            facts |= {"outlook": grants.forecast_of(state, key), **losses.facts_of(state, key, passed)}
         queries.store_facts_later(key.row, facts | kits[key.index])
 
 

@@ -6,6 +6,7 @@ from typing import Annotated, Any
 
 import msgspec
 from msgspec import Meta, Struct, structs
+from vertex_input.repeated_rules import RepeatedRules
 
 from keys.models import ApiUser, KeyShare, Rule
 from keys.policies.callers import callers_by_share, callers_under, judges_content
@@ -14,8 +15,8 @@ from keys.policies.schedules import refresh_days
 from peers.day_holders import day_holders
 from peers.letters.plan_kinds import Callers
 from peers.parties.statements import last_statements
-from peers.plans import signatures
-from peers.plans.access import Access, Grant
+from peers.plans import accounts, signatures
+from peers.plans.access import MAX_ACCOUNTS, Access, Grant
 from peers.plans.causes import LetterRefused
 from peers.plans.members import fingerprint
 from peers.plans.standing import covering
@@ -23,8 +24,11 @@ from peers.plans.state import KeyState, PlanState
 from peers.plans.succession import Successions
 from peers.plans.terms import default_owner
 from reshare.orders.attempt_orders import policy_confirms
+from reshare.orders.moves import own_facts
+from reshare.quorum_risks import StatedRule
 
 Policies = Sequence[Mapping[str, Any]]
+_ALL_TEXTS = 160_000  # characters that the statements of a plan's vertices may fill with rules and accounts
 
 
 class _Stated(Struct, frozen=True):
@@ -41,6 +45,20 @@ def encode(grants: Iterable[Grant]) -> str:
     return msgspec.json.encode({"grants": list(map(msgspec.Raw, positions)), "by_key": by_key}).decode()
 
 
+def _encode_within(grants: Sequence[Grant], limit: int) -> str:
+    """Return the text of a statement. While it exceeds `limit`, leave out more and more accounts, then the rules."""
+    for most in (MAX_ACCOUNTS, 100, 10, 0):
+        grants = [
+            structs.replace(grant, accounts=grant.accounts[:most], more_accounts=True)
+            if len(grant.accounts) > most
+            else grant
+            for grant in grants
+        ]
+        if len(text := encode(grants)) <= limit:
+            return text
+    return encode(structs.replace(grant, rules=None) for grant in grants)
+
+
 @lru_cache(maxsize=256)
 def _decode(text: str) -> list[Grant]:
     stated = msgspec.json.decode(text, type=_Stated)
@@ -53,7 +71,9 @@ def state_own(state: PlanState, shares: Mapping[Any, KeyShare], passed_on: Seque
     judged = (
         structs.replace(grant, judges=any_judges(policies)) for grant, policies in zip(grants, passed_on, strict=True)
     )
-    signed = signatures.sign_callers(state.digest, encode(judged))
+    signed = signatures.sign_callers(
+        state.digest, _encode_within(list(judged), _ALL_TEXTS // len(state.content.members))
+    )
     state.keep_callers(state.own, signed)
     return signed
 
@@ -80,6 +100,8 @@ def _as_holder(state: PlanState, shares: Mapping[Any, KeyShare]) -> Iterator[Gra
     plan, members, successions = state.content, state.members, Successions(state)
     callers, days = callers_by_share(shares.values()), day_holders(shares.values())
     last = last_statements({party for share in shares.values() for party in share.parties})
+    paths = accounts.own_paths(shares.values()) if plan.joining else {}
+    rules = _own_rules(state, shares) if plan.leaving or plan.unnamed else {}
     for key in state.keys:
         if key.stage != "idle":
             yield Grant()
@@ -106,7 +128,22 @@ def _as_holder(state: PlanState, shares: Mapping[Any, KeyShare]) -> Iterator[Gra
             threshold=days[share.id].threshold,
             refresh_days=refresh_days(share),
             confirms_refresh=policy_confirms(share, refresh=True),
+            rules=rules.get(share.id),
+            accounts=list(map(list, paths.get(share.id, ()))),
         )
+
+
+def _own_rules(state: PlanState, shares: Mapping[Any, KeyShare]) -> dict[Any, list[StatedRule]]:
+    """Return the rules of each share. A vertex that stays states only their ids, which suffice for a comparison."""
+    ids, leaves = RepeatedRules([]), state.own in state.content.leaving
+
+    def stated(rule: Mapping[str, Any]) -> StatedRule:
+        return StatedRule(ids.id_of(rule), rule["name"], rule["kind"]) if leaves else StatedRule(ids.id_of(rule))
+
+    return {
+        share_id: [stated(rule) for policy in facts["policies"] for rule in policy["rules"]]
+        for share_id, facts in own_facts(shares).items()
+    }
 
 
 def take(state: PlanState, vertex: str, callers: Callers | None) -> None:

@@ -13,12 +13,13 @@ from keys.policies.admission import check_rules_of_new_key
 from keys.policies.callers import effective_callers, judges_content, lock_callers
 from keys.policies.changes import lock_policy
 from keys.policies.content import content_of
-from keys.policies.received_rules import policy_with_rules, shared_rules, why_unusable
+from keys.policies.received_rules import policy_with_rules, shared_rules, why_unusable, without_rules
 from keys.policies.schedules import shortest
 from keys.users import api_keys_issued, user_without_key
 from keys.validation.name_forms import shortened
 from peers.plans.facts import passed_on, title_of
 from peers.plans.grants import Policies, access_of, any_judges
+from peers.plans.losses import PassedRules
 from peers.plans.party_proofs import rules_of_new_key
 from peers.plans.state import KeyState, PlanState
 from peers.plans.terms import Terms, default_owner, former_owner, lock_terms, policy_hash, waiver_condition
@@ -112,12 +113,35 @@ class Offer:
     def _initiator(self) -> str:
         return self.state.members.name(self.state.content.initiator)
 
+    def _taken_policies(self) -> list[Policies]:
+        """Return each key's passed-on policies without the declined rules. Equal ones are the same object."""
+        by_key = passed_on(self.state) if self.takes_rules else [[] for _ in self.state.content.keys]
+        distinct = {id(policy): policy for policies in by_key for policy in policies}
+        taken = dict(zip(distinct, without_rules(distinct.values(), self.terms.decline_rules), strict=True))
+        return [[taken[id(policy)] for policy in policies if taken[id(policy)]["rules"]] for policies in by_key]
+
+    @cached_property
+    def _passed(self) -> PassedRules:
+        return PassedRules(self.state)
+
+    def _conflicts(self) -> list[str]:
+        """Return the reasons why some keys could never sign under these terms."""
+        keys = self.state.in_stage("idle") if self.takes_rules else []
+        own = [rule for policy in (self.policy, self._default) if policy for rule in content_of(policy)["rules"]]
+        reasons = {self._passed.conflict(key, self.terms.decline_rules, own) for key in keys}
+        return sorted(filter(None, reasons))[:5]
+
+    def _unknown_rules(self) -> set[str]:
+        """Return the declined ids that no passed-on rule has."""
+        declined = set(self.terms.decline_rules)
+        return declined and declined - {rule["id"] for rule in self._passed.of_all_keys()}
+
     @cached_property
     def _groups(self) -> list[_Group]:
         """The keys that are not left out."""
-        received, groups = passed_on(self.state), dict[tuple[object, ...], _Group]()
+        received, groups = self._taken_policies(), dict[tuple[object, ...], _Group]()
         for key in self.state.in_stage("idle"):
-            policies, wanted = received[key.index] if self.takes_rules else [], self._wanted(key)
+            policies, wanted = received[key.index], self._wanted(key)
             schedule = self._schedule(key)
             if (same := (*map(id, policies), *wanted, schedule)) not in groups:
                 counts = self.waiver or any(map(judges_content, self._own_rules)) or any_judges(policies)
@@ -136,6 +160,8 @@ class Offer:
         advice = "Choose a policy of this vertex, and don't take the rules that are passed on"
         whys = {why for rule in rules.values() if (why := why_unusable(rule))}
         found = [f"this vertex can't use a rule that is passed on: {why}. {advice}" for why in sorted(whys)[:5]]
+        if unknown := self._unknown_rules():
+            found.append(f"decline_rules: no rule with the id {min(unknown)} is passed on")
         # One person can create a user with a peer's name, and keep its first API key.
         is_named_after_peer = self.terms.user_id is None and not self._is_former_owner
         if is_named_after_peer and self.owner is not None and api_keys_issued(self.owner):
@@ -203,6 +229,8 @@ class Offer:
             "api_keys_of_owner": owner and api_keys_issued(owner),
             "is_former_owner": self._is_former_owner,
             "operator_of_owner": owner and owner.owner_name,
+            "declined_rules": self.takes_rules and sorted({*self.terms.decline_rules}),
+            "conflicts": self._conflicts(),
             "new_callers": state.members.names(new),
             "keys_by_callers": len(titles.keys() - {""}) > 1 and titles,
             "schedules": [

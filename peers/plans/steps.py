@@ -21,7 +21,7 @@ from peers.letters.kinds import Content
 from peers.letters.plan_kinds import Ask, Position, Start
 from peers.letters.sending import send
 from peers.own_keys import follow_renewal
-from peers.plans import driving, ending, facts, grants, own_part, pacing, relay_choice, succession, waking
+from peers.plans import accounts, driving, ending, facts, grants, own_part, pacing, relay_choice, succession, waking
 from peers.plans.state import IN_FLIGHT, KeyState, PlanState, changing
 from relay.client import RelayRefused, RelayUnavailable
 from reshare.orders.move_decision import MoveKeys
@@ -204,17 +204,20 @@ def _mark_unreachable(plan_id: UUID, vertices: set[str]) -> None:
 
 def complete(state: PlanState, keys: Sequence[KeyState]) -> None:
     """Finish keys whose reshares are complete. This locks shares and policies, so its transaction must do no more."""
-    changes = {}
+    changes, joined = {}, []
     for key in keys:
         state.update(key, done=True)
         if (share_id := key.seen.new_share_id) is None:
             continue
         if state.joins:
             _drop_declined_rules(state, key, share_id)
+            joined.append((key, share_id))
         elif any((change := key.moved.values_list("facts__callers", flat=True).get()).values()):
             changes[share_id] = change
     if changes:
         succession.hand_over(state, changes, by=_approval(state))
+    for key, share_id in joined:
+        accounts.take_over(grants.access_of(state, key), share_id)
 
 
 def _approval(state: PlanState) -> Authority:

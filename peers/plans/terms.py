@@ -32,6 +32,7 @@ class Terms(msgspec.Struct, frozen=True, omit_defaults=True):
       if there is none. If that user has API keys, operators must choose an owner.
     * `policy_id`: a policy of this vertex.
     * `take_rules`: whether the keys get the rules that the other vertices pass on. By default only without a policy.
+    * `decline_rules`: the ids of those of these rules that the keys don't get.
     * `callers`: by default those of the policy, or else `Access.default_callers`, wherever the grant would count.
     * `keys_a_day`: the limit of a standing approval, or 0 for none.
     """
@@ -42,6 +43,7 @@ class Terms(msgspec.Struct, frozen=True, omit_defaults=True):
     callers: list[str] | None = None
     callers_sign_anything: bool = False
     keys_a_day: int = 0
+    decline_rules: list[str] = []
 
 
 def former_owner(plan: PlanContent) -> UUID | None:

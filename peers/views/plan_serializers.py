@@ -17,6 +17,7 @@ from keys.validation.fields import (
     KeyIdField,
     NameField,
     StrictBooleanField,
+    StrictCharField,
     StrictIntegerField,
     StrictKeyIdField,
     StrictListField,
@@ -252,6 +253,12 @@ class ApproveSerializer(ConfirmationSerializer):
         required=False,
         help_text="Whether to adopt the rules that the other vertices send. Defaults to true unless you choose a "
         "policy.",
+    )
+    decline_rules = StrictListField(
+        child=StrictCharField(max_length=16),
+        max_length=1000,
+        required=False,
+        help_text="IDs of rules not to adopt, from `plan.passed_rules` in the decision's statement.",
     )
     callers = NamesField(
         required=False,

@@ -18,7 +18,7 @@ from audit.models import Decision
 from audit.services import DecisionKind, OperatorAnswer, Question
 from audit.services.decisions import KIT_RISK
 from keys.models import Rule
-from keys.policies.received_rules import rules_attach_before_joining
+from keys.policies.received_rules import merged_conflict, rules_attach_before_joining
 from reshare.models import Move, MovedKey, Reshare
 from reshare.orders import moves
 from reshare.orders.kits import kit_lines, risks_in
@@ -26,6 +26,7 @@ from vertex.errors import ApiError
 
 _LISTED = 20  # maximum number of keys that a fact names
 CHANGED_KEYS = "keys_that_will_not_move"  # an entry of the statement
+NEVER_SIGN = "keys_whose_rules_allow_nothing"
 State = Move.State
 _COMMITTED = (Reshare.State.COMMITTED, Reshare.State.COMPLETE, Reshare.State.CLEAN)
 _BEGUN = (Reshare.State.WAITING, Reshare.State.RUNNING, Reshare.State.VOTING, *_COMMITTED)
@@ -169,6 +170,7 @@ def statement_of(move: Move, keys: list[MovedKey]) -> dict[str, Any]:
         "keys_without_rules": [key for key in facts if not (key["policies"] or key["received_policies"])],
     }
     rules = RepeatedRules(policy for key in keys for policy in _policies(key.facts))
+    unusual[NEVER_SIGN] = _never_signing(facts, rules)
     policies = {_encode(rules.brief(policy)): policy for key in facts for policy in _policies(key)}
     quorums = Counter(f"{_quorum(key['old'])} → {_quorum(key['new'])}" for key in facts)
     kits = [line for key in facts for line in kit_lines(key)]
@@ -190,6 +192,20 @@ def _encode(value: Any) -> bytes:
 
 def _policies(facts: Mapping[str, Any]) -> list[dict[str, Any]]:
     return [*facts["policies"], *facts["received_policies"]]
+
+
+def _never_signing(facts: list[dict[str, Any]], rules: RepeatedRules) -> list[dict[str, Any]]:
+    """Return the keys that could never sign here under their merged rules. A plan's terms have their own check."""
+    verdicts: dict[bytes, str | None] = {}
+    found = []
+    for key in facts:
+        if key["received_policies"] and "joining" not in key["new"]:
+            if (case := _encode(list(map(rules.brief, _policies(key))))) not in verdicts:
+                merged = (rule for policy in _policies(key) for rule in rules.whole(policy)["rules"])
+                verdicts[case] = merged_conflict((rule | {"name": rules.id_of(rule)} for rule in merged), None)
+            if verdicts[case]:
+                found.append(key)
+    return found
 
 
 def _needs_leaver(facts: Mapping[str, Any]) -> bool:

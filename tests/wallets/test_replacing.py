@@ -1,12 +1,16 @@
 """Speed-ups, cancellations and gap fillers under each node's rules, and the refusals that need none of them."""
 
+import re
+
 import pytest
 
+from keys.models import KeyShare
 from tests.keys.policed import decide_waiting_call
 from tests.wallets.cases import BY_PEER, FILLED, LOOK_UP, ONCE, REFUSED, SEND, UNSURE, limit, pay_slowly, pay_unanswered
 from tests.wallets.pool import ETHER, GWEI, SENDER
 from tests.wallets.scene import BUSY, FRIEND, OTHER, refusing, scene
 from wallets.ethereum.payments.states import STUCK_AFTER
+from wallets.models import Payment
 
 pytestmark = pytest.mark.long
 __all__ = ["scene"]
@@ -132,3 +136,20 @@ def test_idempotency_key_outlasts_the_wait_for_an_approval(scene):
     assert len(scene.order("speed-up", sent, "A", **dear)["versions"]) == 2
     scene.order("speed-up", sent)
     assert len(scene.order("speed-up", sent, "A", **dear)["versions"]) == 3
+
+
+@pytest.mark.parametrize("node", ["geth", "besu"])
+def test_advice_of_a_vertex_that_has_left_lets_another_holder_cancel(scene, node):
+    scene.become(node, mines=False)
+    sent = scene.pay()
+    KeyShare.objects.update(state="superseded")
+    scene.work(later=STUCK_AFTER)
+    cause = scene.shown(sent)["cause"]
+    advice = cause[cause.index("This vertex has left the key") :]
+    assert scene.order("cancel", sent)["err_msg"].startswith(f"nothing was signed. {advice}")
+    nonce, price, tip = map(int, re.findall(r"(?:nonce|at least) (\d+)", advice))
+    Payment.objects.all().delete()  # another holder has the key, and has never seen the payment
+    KeyShare.objects.update(state="active")
+    cancellation = scene.pay(nonce=nonce, to=SENDER, value=0, maxFeePerGas=price, **{TIP: tip})
+    scene.mine()
+    assert [signed.hash for signed in scene.mined] == [cancellation]

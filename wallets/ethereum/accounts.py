@@ -6,6 +6,7 @@ so that creating, importing and receiving a key need not know about wallets.
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from uuid import UUID
 
 from django.db.models import Count, Min, Q, QuerySet
 
@@ -71,6 +72,13 @@ def signer_of(user: ApiUser, address: str) -> Signer:
         f"{address} is not one of this API user's accounts: use an address from eth_accounts, or register its "
         f"derivation path with POST /keys/{{key_id}}/accounts",
     )
+
+
+def has_left(user_id: UUID, address: str) -> bool:
+    """Return whether this vertex has left the key of a user's account, so that it can't sign for it any more."""
+    key = Account.objects.filter(user=user_id, address=address).values("public_key")
+    states = set(KeyShare.objects.filter(user=user_id, public_key__in=key).values_list("state", flat=True))
+    return bool(states) and states <= set(KeyShare.ENDED)
 
 
 def path_of(user: ApiUser, public_key: bytes, address: str) -> list[int] | None:

@@ -134,3 +134,9 @@ def usual_bump(held: Sequence[Unsigned]) -> tuple[int, int]:
         return 0, 0
     price, tip = max(transaction.max_fee_per_gas for transaction in held), max(map(tip_of, held))
     return max(price + 1, price * 11 // 10), max(tip + 1, tip * 11 // 10)
+
+
+def sure_bump(held: Sequence[Unsigned]) -> tuple[int, int]:
+    """Return a price and a tip that replace these transactions at any base fee, in the way of `with_fees`."""
+    price, tip = max(transaction.max_fee_per_gas for transaction in held), max(map(tip_of, held))
+    return price * 9 // 8 + 1, tip + price // 8 + 1

@@ -29,6 +29,10 @@ class RepeatedRules:
         """Return whether a rule has parameters, or names some that a policy writes out."""
         return self._hash(rule) in self._parameters
 
+    def id_of(self, rule: Mapping[str, Any]) -> str:
+        """Return 16 hex digits that are equal for rules of the same kind and parameters, also for a repetition."""
+        return hashlib.sha256(f"{rule['kind']}:{self._hash(rule)}".encode()).hexdigest()[:16]
+
     def size(self, rule: Mapping[str, Any]) -> int:
         """Return the length of a rule's parameters as JSON, in bytes."""
         return self._sizes[self._hash(rule)]

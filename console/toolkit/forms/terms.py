@@ -1,7 +1,7 @@
 """The form for the terms on which this vertex takes a share, and the words for the errors of requests to peers."""
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, ClassVar
 from uuid import UUID
 
@@ -119,7 +119,7 @@ class TermsForm(RequestForm):
     """The owner, the rules and the callers of keys. `more` has the optional fields `take_rules` and `keys_a_day`.
 
     `quorum` has the vertices that will hold shares. Only they can ask for signatures. `former` is the user that
-    owned the keys before this vertex left them.
+    owned the keys before this vertex left them. Operators can decline each of the `passed_rules`.
     """
 
     def __init__(
@@ -132,8 +132,10 @@ class TermsForm(RequestForm):
         more: Sequence[str] = (),
         terms: Terms | None = None,
         former: ApiUser | None = None,
+        passed_rules: Iterable[Mapping[str, Any]] = (),
     ) -> None:
         super().__init__(data, members, initial=_initial(terms or Terms()))
+        declinable = {rule["id"]: f"“{rule['name']}”, from {', '.join(rule['holders'])}" for rule in passed_rules}
         fields = {
             "user_id": _Row(
                 "Owner",
@@ -149,6 +151,12 @@ class TermsForm(RequestForm):
             ),
             "take_rules": Tick(
                 "Take the rules that the other vertices pass on", "They apply in addition to the policy."
+            ),
+            "decline_rules": Several(
+                "Except these rules",
+                declinable,
+                required=False,
+                help_text="Tick those that shouldn't apply at this vertex.",
             ),
             "callers": vertices_field(
                 "Peers that may ask for signatures",
@@ -169,6 +177,8 @@ class TermsForm(RequestForm):
             ),
         }
         left_out = {"take_rules", "keys_a_day"} - set(more)
+        if not declinable:
+            left_out.add("decline_rules")
         self.fields |= {name: field for name, field in fields.items() if name not in left_out}
 
     def default_owner(self, initiator: str) -> str | None:
@@ -225,6 +235,7 @@ def _initial(terms: Terms) -> dict[str, Any]:
         "user_id": terms.user_id,
         "policy_id": terms.policy_id,
         "take_rules": terms.policy_id is None if terms.take_rules is None else terms.take_rules,
+        "decline_rules": terms.decline_rules,
         "callers": terms.callers,
         "no_callers": terms.callers == [],
         "callers_sign_anything": terms.callers_sign_anything,

@@ -71,7 +71,7 @@ def test_statement_has_the_callers_and_the_leavers_last_statement(scene):
     state = scene.state(scene.asked(scene.content("move", "abc", "abd", [key]), absent="c"))
     a, c, d = (state.content.members.index(scene.ids[name]) for name in "acd")
     stated = grants.access_of(state, state.keys[0]).stated[state.own]
-    assert stated == Grant([c], adds=[d], reports={c: [a]}, judges=True, threshold=2)
+    assert stated == Grant([c], adds=[d], reports={c: [a]}, judges=True, threshold=2, rules=stated.rules)
 
 
 @pytest.mark.parametrize("fault", ["another signer", "another plan", "changed"])

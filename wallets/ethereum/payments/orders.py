@@ -20,7 +20,7 @@ from vertex.retry_advice import ASYNC_ADVICE
 from wallets.ethereum.chain import ChainClient
 from wallets.ethereum.payments import nonces, replacing
 from wallets.ethereum.payments.rivals import fee_ceiling
-from wallets.ethereum.payments.states import payments
+from wallets.ethereum.payments.states import advice_after_leaving, payments
 from wallets.ethereum.payments.versions import Versions, versions_of
 from wallets.ethereum.refusals import reason_in
 from wallets.models import Payment
@@ -68,6 +68,8 @@ class PaymentOrder(DecisionKind):
             return "the payment's nonce has been used, so the payment can no longer be changed"
         if not versions.fixed:
             return "the payment is being signed: try again in a moment"
+        if advice := advice_after_leaving(versions):
+            return f"this payment can't be changed here. {advice}"
         is_ordered = versions.first.order == self.order and is_pursued(versions.first, clock.now())
         return "operators have already requested this" if is_ordered else ""
 

@@ -18,7 +18,7 @@ from wallets.ethereum.node import NodeError
 from wallets.ethereum.params import TransactionRequest
 from wallets.ethereum.payments import nonces, outcomes, sending, signing
 from wallets.ethereum.payments.settlement import error_for
-from wallets.ethereum.payments.states import status_of
+from wallets.ethereum.payments.states import advice_after_leaving, status_of
 from wallets.ethereum.payments.versions import Versions, pays_the_same, versions_of
 from wallets.ethereum.refusals import key_reused
 from wallets.models import Payment, VersionRequest
@@ -69,6 +69,8 @@ def carry_out(
         raise ApiError("not_ready", "a version of this payment is being signed: retry the request")
     request = _request(versions, cancels=Order.CANCEL in (order, versions.order), **fees)
     is_repetition = _is_repetition(versions, request, order)
+    if not is_repetition and (advice := advice_after_leaving(versions)):
+        raise ApiError("share_erased", f"nothing was signed. {advice}")
     version = versions.leader if is_repetition else new_version(chain, payment, request)
     if idempotency_key is not None:
         version = _version_for_key(idempotency_key, version, request, order)

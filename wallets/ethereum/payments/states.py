@@ -12,6 +12,8 @@ from django.db.models.functions import Coalesce
 
 from audit.names import uuids_in
 from keys import clock
+from wallets.ethereum.accounts import has_left
+from wallets.ethereum.fees import sure_bump
 from wallets.ethereum.payments.versions import Versions, is_cancellation, rows_of, versions_by_id
 from wallets.models import Payment
 
@@ -123,9 +125,28 @@ def _of_account(queue: Iterable[Versions], now: datetime) -> Iterator[Status]:
         if _follows_gap(leader := versions.leader) and is_cancellation(leader.unsigned, leader.sender):
             yield Status(versions, "pending", "the cancellation can't be mined until the account reaches its nonce")
         elif cause := failed or _cause(versions, is_late=now - changed >= STUCK_AFTER):
-            yield (stuck := Status(versions, "stuck", f"{cause}. Speed it up, or cancel it"))
+            advice = advice_after_leaving(versions) or "Speed it up, or cancel it"
+            yield (stuck := Status(versions, "stuck", f"{cause}. {advice}"))
         else:
             yield Status(versions, "pending" if any(version.signed for version in versions.rows) else "signing")
+
+
+def how_holders_replace(versions: Versions) -> str:
+    """Return how another holder of the key replaces a payment, of which its vertex knows neither nonce nor fees."""
+    first, (price, tip) = versions.first, sure_bump([row.unsigned for row in versions.rows if row.message])
+    return (
+        f"call eth_sendTransaction on chain {first.chain} from {first.sender} with nonce {first.nonce}, a maxFeePerGas "
+        f"of at least {price} and a maxPriorityFeePerGas of at least {tip}. A transfer of 0 to that address cancels it"
+    )
+
+
+def advice_after_leaving(versions: Versions) -> str:
+    """Return what helps a payment if this vertex has left its key, or else empty text."""
+    if not has_left(versions.first.user_id, versions.first.sender):
+        return ""
+    return (
+        f"This vertex has left the key. To replace the payment, a current holder must {how_holders_replace(versions)}"
+    )
 
 
 def _follows_gap(version: Payment) -> bool:

@@ -78,6 +78,10 @@ def approve(
     take_rules: Annotated[
         bool | None, typer.Option(help="Adopt the rules sent by the other holders (the default without --policy)")
     ] = None,
+    decline_rule: Annotated[
+        list[str] | None,
+        typer.Option(help="Don't adopt the rule with this id from `decisions show` (repeatable)", metavar="ID"),
+    ] = None,
     callers: Annotated[
         str | None,
         typer.Option(help="Peers that may request signatures, e.g. a,b or a b. Default: the parties", metavar=NAMES),
@@ -125,6 +129,7 @@ def approve(
             user_id=None if user is None else typed_id("a user", user),
             policy_id=None if policy is None else typed_id("a policy", policy),
             take_rules=take_rules,
+            decline_rules=decline_rule or None,
             callers=[] if no_callers else None if callers is None else names("--callers", [callers]),
             callers_sign_anything=callers_sign_anything or None,
             keys_a_day=keys_a_day,

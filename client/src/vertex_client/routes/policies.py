@@ -29,6 +29,7 @@ class Terms(TypedDict, total=False):
       after the initiator, unless it has API keys.
     * `policy_id`: a policy of this vertex for the key.
     * `take_rules`: take the rules that the other parties pass on. By default True, unless there is a `policy_id`.
+    * `decline_rules`: the ids of those of these rules not to take, from the statement's `plan.passed_rules`.
     * `callers`: the peers that may ask for signatures, or `[]` for none. By default the key's other parties, if a rule
       judges what is signed or `callers_sign_anything` is True.
     * `callers_sign_anything`: let the callers ask for signatures although no rule judges what is signed.
@@ -38,6 +39,7 @@ class Terms(TypedDict, total=False):
     user_id: str | None
     policy_id: str | None
     take_rules: bool | None
+    decline_rules: Sequence[str] | None
     callers: Sequence[str] | None
     callers_sign_anything: bool | None
     keys_a_day: int | None
@@ -46,8 +48,9 @@ class Terms(TypedDict, total=False):
 def _terms(terms: Terms) -> dict[str, Any]:
     if unknown := sorted(terms.keys() - Terms.__optional_keys__):
         raise TypeError(f"approve() got an unexpected keyword argument {unknown[0]!r}")
-    callers = terms.get("callers")
-    return without_none(**{**terms, "callers": None if callers is None else arguments.listed("callers", callers)})
+    lists = {"callers": terms.get("callers"), "decline_rules": terms.get("decline_rules")}
+    listed = {name: arguments.listed(name, items) for name, items in lists.items() if items is not None}
+    return without_none(**{**terms, **listed})
 
 
 def _post(route: str, read_answer: Callable[[Any], T], **fields: Any) -> Call[T]:
