@@ -7,6 +7,7 @@ PARTIES ?= 5
 MINUTES ?= 30
 EXAMPLES ?= 30
 SEED ?= 1
+LAST_RELEASE := 88b939e2
 READERS ?= ethereum bitcoin solana kit
 VENV := .venv
 PY := $(VENV)/bin/python
@@ -83,9 +84,12 @@ check-long: servers
 		case $$? in 0) ;; 2) exit 2 ;; *) failed="$$failed $$suite" ;; esac; \
 	done; test -z "$$failed" || { echo "Failed suites:$$failed" >&2; exit 1; }
 
-## Run every automated step of the release checklist in CONTRIBUTING.md.
+## Run the automated steps of the release checklist in CONTRIBUTING.md.
 release-check:
-	$(MAKE) --keep-going lint test check check-long package-test docs advisories
+	@failed=; for step in .ci/run "make upgrade-test FROM=$(LAST_RELEASE)" "make package-test" \
+		"make simulate MINUTES=20" "make soak MINUTES=20" "make bench"; do \
+		echo "Step $$step"; $$step || failed="$$failed\n  $$step"; \
+	done; test -z "$$failed" || { printf "Failed steps:$$failed\n" >&2; exit 1; }
 
 ## Test the upgrade from every release, or only FROM=88b939e2. Needs the git history.
 upgrade-test: servers

@@ -1,6 +1,9 @@
 """Rooms, inboxes and letterboxes in Redis. Each operation is one Lua script, so it is atomic.
 
 Only the messages of signatures are not in Redis: see `relay.signatures`.
+
+A waiting request sleeps until a script publishes its name. It ends with a last read, so a lost wake costs time, never a
+message. Sessions other than signatures keep their messages here, because they must survive restarts.
 """
 
 import math

@@ -2,6 +2,10 @@
 
 Each app defines a `DecisionKind` for each kind of decision about its objects.
 If `VERTEX_TWO_PERSON` is off, one operator or the admin token decides.
+
+All features use this one mechanism, because separate approval code would leave gaps. A decision is validated again in
+the transaction that applies it. An API user must then resend the approved request, since the resulting signature or
+secret should go only to that user.
 """
 
 import hmac

@@ -2,6 +2,10 @@
 
 Equal signing requests count once within `ONCE_WITHIN`, because the error `may_be_signed` demands their repetition.
 Claims with the same `Count.slot` count once too, by their largest amount.
+
+Amounts are counted under locks, in the transaction that releases the signature share. If they were counted on arrival,
+concurrent requests would all see the same total. An amount stays counted if the protocol then fails, because another
+signer may already have the signature.
 """
 
 from collections import Counter

@@ -11,6 +11,9 @@ events are marked within seconds. While workers log `rules_not_marked`, they can
 restore could lose the newest of those without stopping the vertex.
 
 If a restore lost both a custodian's enrolment and removal, repeat the removal with `custodians remove FINGERPRINT`.
+
+Concurrent signatures share one write of the mark. The trade-off is that a vertex can't sign while its keystore is
+read-only, and that a failover to an asynchronous replica often needs two operators.
 """
 
 import time

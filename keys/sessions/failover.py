@@ -1,7 +1,10 @@
 """The failover of a key generation, import or reshare to another relay.
 
-The parties need not agree on a relay. A party that lacks messages creates its room at each further relay, as it would
-after a loss of the room, posts all its messages there, and reads the others'. It moves to a relay that has new ones.
+The parties don't agree on a relay, since that would itself need a working one. A party that lacks messages creates its
+room at each further relay, as it would after a loss of the room, posts all its messages there, and reads the others'.
+It moves to a relay that has new ones.
+
+A party looks there at once after an error, and otherwise after 6 seconds in the protocol or 2 for receipts.
 
 `params["relays"]` lists the relays at which a session has joined its room. A session without it keeps its relay.
 """

@@ -5,6 +5,8 @@ work. One thread then performs it for all that have reached it. If that fails, e
 
 Keys don't share a room, because one refusal would stop them all, and all vertices would have to agree on the batch. A
 step's keystore calls run sequentially, which hasn't been measured with a distant Vault.
+
+Batches save CPU time, but lengthen each key's signing pause. With a distant relay, they also make a small move slower.
 """
 
 import time

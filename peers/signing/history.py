@@ -7,6 +7,9 @@ still deciding, so everyone learns of a request at once, although they may appro
 Peers whose last signature succeeded are preferred. One faulty peer can spoil at most t attempts per relay. Only if no
 quorum is left without a silent peer is that peer asked again, because failovers and forgotten connections pass quickly.
 It then gets one new room, and the other peers' failures still count.
+
+A faulty relay, or our own restart, can make a healthy peer look silent. Without a signed refusal or proof of cheating,
+the same peers are tried on every other relay first. A peer that is really down therefore costs one timeout per relay.
 """
 
 from collections.abc import Collection, Sequence

@@ -3,6 +3,8 @@
 The deadlines of a move's keys pass together. If all of them asked at once, their answers would expire in the workers'
 queues. So only `AT_ONCE` keys wait for answers, and each that is done wakes the next. Operators' orders have a lane of
 their own, so that they never wait for deadlines. A repeat takes no place, because its holder is probably gone.
+
+For the same reason, a vertex that is behind with its rooms gives letters only a tenth of its time.
 """
 
 from datetime import datetime

@@ -18,6 +18,7 @@ class Guide(NamedTuple):
     create_user: str
     save_card: str
     create_key: str
+    reshare: str
     look_up_id: str
     create_id: str
     describe_quorum: str

@@ -51,6 +51,15 @@ class Company:
         self.ann.click("text=Store the settings")
         self._approve()
 
+    def approve_request(self, *, joins: bool) -> None:
+        """Approve a peer's or this vertex's own request for a reshare."""
+        _review(self.ann)
+        if joins:
+            self.ann.click("a:text-is('Change the settings')")
+            self.ann.get_by_label("Owner", exact=True).select_option(label="treasury")
+            self.ann.click("text=Store the settings")
+        self._approve()
+
     def approve_reshare(self, joiner_id: str) -> None:
         self.ann.goto("/console/keys/keyshare/")
         self.ann.get_by_role("link", name="Rehearsal").first.click()
@@ -66,17 +75,35 @@ class Company:
         expect(self.ben.locator("#decision")).to_contain_text("approved")
 
 
-def test_three_companies_go_from_nothing_to_a_verified_reshare(browser: Browser, companies: list[Installation]) -> None:
-    alpha, beta, gamma = everyone = [Company(each, browser) for each in companies]
+@pytest.fixture(scope="module")
+def everyone(browser: Browser, companies: list[Installation]) -> list[Company]:
+    """Alpha, beta and gamma, which have accepted each other's cards."""
+    everyone = [Company(each, browser) for each in companies]
     for company in everyone:
         company.run(adapted(GUIDE.save_card, {"alpha": company.name}))
     for company, other in permutations(everyone, 2):
         company.accept_card(other)
+    return everyone
+
+
+def test_single_request_leads_to_a_verified_reshare(everyone: list[Company]) -> None:
+    alpha, beta, gamma = everyone
+    key = _create_key(alpha, beta, "Savings")  # the other test finds its key by the guide's name
 
     with ThreadPoolExecutor() as pool:
-        printed = pool.submit(alpha.run, f"timeout 120 {GUIDE.create_key}")
-        beta.approve_key()
-        [key] = re.findall(r"public_key (\w+)", printed.result())
+        printed = pool.submit(alpha.run, f"timeout 300 {GUIDE.reshare}", KEY=key)
+        for company in everyone:
+            company.approve_request(joins=company is gamma)
+        assert f"public_key {key}" in printed.result()
+
+    _verify_and_sign(everyone, key)
+
+
+def test_existing_party_leads_to_a_verified_reshare(
+    browser: Browser, companies: list[Installation], everyone: list[Company]
+) -> None:
+    alpha, beta, gamma = everyone
+    key = _create_key(alpha, beta, "Rehearsal")
 
     sent = {each.name.upper(): each.run(GUIDE.look_up_id, KEY=key) for each in (alpha, beta)}
     sent |= {"GAMMA": gamma.run(GUIDE.create_id, KEY=key), "ROOM": str(uuid4())}
@@ -95,16 +122,30 @@ def test_three_companies_go_from_nothing_to_a_verified_reshare(browser: Browser,
     assert json.loads(alpha.run(GUIDE.propose_deletion, OPERATOR_TOKEN=_new_token(alpha.ann)))["state"] == "voting"
     _confirm_with_passkey(alpha.ben)
 
+    _verify_and_sign(everyone, key)
+    with pytest.raises(EngineError, match="gamma"):  # it has no policy yet
+        alpha.run(f"{GUIDE.sign.strip()} --signer gamma")
+
+
+def _create_key(alpha: Company, beta: Company, name: str) -> str:
+    """Create the guide's key under this name, and return its public key."""
+    with ThreadPoolExecutor() as pool:
+        printed = pool.submit(alpha.run, f"timeout 120 {adapted(GUIDE.create_key, {'Rehearsal': name})}")
+        beta.approve_key()
+        [key] = re.findall(r"public_key (\w+)", printed.result())
+    return str(key)
+
+
+def _verify_and_sign(everyone: list[Company], key: str) -> None:
+    """Wait for the latest reshare's erasures, verify each company's proof, and let alpha sign."""
     for company in everyone:
-        until_holds(lambda company=company: company.run("api /reshares/$RID | jq .clean") == "true")
-        report = company.run(GUIDE.verify)
+        until_holds(lambda company=company: company.run("api /reshares | jq '.results[-1].clean'") == "true")
+        report = company.run(f"{GUIDE.verify}rm proof.jsonl", KEY=key)
         assert "1 of 1 keys have moved, and all their old shares are erased" in report
         assert "From 2 of alpha, beta to 2 of alpha, beta, gamma" in report
         assert "two operators" in report
-    [signature] = re.findall(r"der (\w+)", alpha.run(GUIDE.sign))
+    [signature] = re.findall(r"der (\w+)", everyone[0].run(GUIDE.sign))
     assert PublicKey(bytes.fromhex(key)).verify(bytes.fromhex(signature), b"hello")
-    with pytest.raises(EngineError, match="gamma"):  # it has no policy yet
-        alpha.run(f"{GUIDE.sign.strip()} --signer gamma")
 
 
 def _signed_in(browser: Browser, company: Installation, person: str) -> Page:

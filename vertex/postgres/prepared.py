@@ -1,10 +1,13 @@
 """A connection that runs prepared statements on libpq directly, and can send several of them in one packet.
 
-psycopg's cursors need much more CPU time (docs/reference/performance.md). psycopg must not prepare statements itself
-on the same connection, because it sometimes deletes all prepared ones.
+psycopg's cursors need much more CPU time, and its pipeline mode somewhat more. A statement whose result nobody reads is
+sent together with the next one, so an error can surface one statement late, though always before the transaction ends.
+psycopg must not prepare statements itself on the same connection, because it sometimes deletes all prepared ones.
 
 We rejected one statement per transaction, which would save a third of a signature's statements but move the order of
 its checks into SQL. `enable_seqscan=off` made two console searches slow in a large database.
+
+Stored procedures would duplicate the rules. The only one is `audit_append`, which keeps the event log's lock short.
 """
 
 import re

@@ -18,4 +18,10 @@ An exception to 1 or 2, and a rescue in place of 4, needs an `evidence.Excuse`. 
 can be suspended (`votes`), that pages keep their promises (`consequences`), that reshares end (`endings`), and that the
 thief learns no other party's share (`secrecy`). Once the thief has signed in a party's name, pages are no longer
 compared with the journals. A history with forged receipts has no recovery, because its operators never agree to them.
+
+`make simulate` ends with the numbers of histories, steps, rescues and excuses, what the thief tried and decrypted, and
+the transitions and actions that no history reached. A quarter of the histories drop every unsolicited report of a lost
+share, and one in fifteen has a thief. `SIMULATE_DROP_REPORTS=1` or `SIMULATE_THIEF=1` makes that all of them, and `0`
+none. `make simulate SEED=17 MINUTES=0` replays one seed, given the same values of these variables. A seed's steps
+change when the product offers other actions, so keep a failure as a script in `test_regressions.py`.
 """

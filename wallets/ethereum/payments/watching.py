@@ -2,6 +2,8 @@
 
 Only gaps that this vertex caused are filled automatically. Otherwise a node reporting too high a nonce could make it
 pay for any number of empty transactions.
+
+Workers never raise fees by themselves, because a node could drive them up by withholding transactions.
 """
 
 from collections import defaultdict
