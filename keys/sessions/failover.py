@@ -7,6 +7,8 @@ It moves to a relay that has new ones.
 A party looks there at once after an error, and otherwise after 6 seconds in the protocol or 2 for receipts.
 
 `params["relays"]` lists the relays at which a session has joined its room. A session without it keeps its relay.
+
+A request that names `relay_address` never fails over. The parties need not be peers.
 """
 
 from collections.abc import Iterator, Sequence

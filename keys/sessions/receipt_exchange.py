@@ -2,6 +2,16 @@
 
 Receipts contain only a hash of the description of the key generation or reshare. So each party also posts this
 description (the statement).
+
+If the relay loses the room, its parties restore it. One that has finished the protocol has destroyed its log, but keeps
+its messages of the last round until the outcome, as the relay has seen them. A departing party that lacks earlier ones
+fails at `store_by`.
+
+A party whose outcome is final posts `settled`, and stays until all have, so that lost receipts return. After an abort,
+the outcome is final once every new holder has declared its share destroyed, has signed FAILED or is recorded as lost,
+or once another attempt is complete. A party leaves at once if another is recorded as lost. Otherwise it polls ever more
+rarely, for at most a day (keygen) or 30 days (reshare). `settled` is unsigned, because forging it does no more harm
+than losing receipts.
 """
 
 import time

@@ -3,6 +3,8 @@
 A party is outside if it was absent, or has lost the room with its database. The others can't tell that from an outage,
 so they also write to any party whose receipt is overdue. `peers.ledger` writes these letters, and repeats them ever
 more rarely while the attempt's holdings stand.
+
+A vote is overdue after ten minutes, and an erasure after two.
 """
 
 from collections.abc import Iterable

@@ -2,6 +2,8 @@
 
 That party sends its challenges and answers to its peers. Those in the room post them there, and send back what it
 needs, so it needn't be a peer of each holder. A holder answers by letter even if it knows no attempt.
+
+Peers post up to 200 of such a party's challenges.
 """
 
 from collections import defaultdict

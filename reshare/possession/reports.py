@@ -1,4 +1,7 @@
-"""The only writers of `ShareReport`: for the reports of other holders, and for this vertex's own shares."""
+"""The only writers of `ShareReport`: for the reports of other holders, and for this vertex's own shares.
+
+A withdrawal takes effect at least a minute after its report, because each change is a permanent event.
+"""
 
 from collections.abc import Collection, Iterable
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""FROST with a trusted dealer (RFC 9591). It makes seeded vectors in the form of tests/vectors/README.md."""
+"""FROST with a trusted dealer (RFC 9591). It makes seeded vectors in the form of tests/vectors/__init__.py."""
 
 import hashlib
 from functools import cache

@@ -83,7 +83,7 @@ def private_child(secret: int, chain_code: bytes, index: int) -> tuple[int, byte
 
 
 def taproot_vector(seed: int) -> dict[str, str]:
-    """Return a key and its tweak (BIP341) in the form of tests/vectors/README.md. Odd seeds have a script tree."""
+    """Return a key and its tweak (BIP341) in the form of tests/vectors/__init__.py. Odd seeds have a script tree."""
     random = Random(f"taproot {seed}")
     secret, root = random.randrange(1, N), random.randbytes(32 * (seed % 2))
     internal = public_key(secret)[1:]

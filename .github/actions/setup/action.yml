@@ -5,7 +5,7 @@ inputs:
     description: The test suite.
     required: true
   vectors:
-    description: The URL of a git repository with the files that tests/vectors/README.md lists.
+    description: The URL of a git repository with the files that tests/vectors/__init__.py lists.
 runs:
   using: composite
   steps:
@@ -20,7 +20,7 @@ runs:
         VECTORS: ${{ inputs.vectors }}
       run: |
         if [ -z "$VECTORS" ]; then
-          echo "::warning::The standards' test vectors are left out: see tests/vectors/README.md"
+          echo "::warning::The standards' test vectors are left out: see tests/vectors/__init__.py"
         else
           git clone --quiet --depth 1 -- "$VECTORS" "$RUNNER_TEMP/vectors"
           echo "VERTEX_VECTORS=$RUNNER_TEMP/vectors" >> "$GITHUB_ENV"
