@@ -91,6 +91,11 @@ def _exposure(rows: Iterable[Holding]) -> Exposure[Holding]:
     return Exposure.of(sorted(first.values(), key=lambda row: (row.since, bytes(row.party), row.kind)))
 
 
+def holdings_of(parties: Collection[bytes]) -> list[Holding]:
+    """Return these parties' holdings that still count, each one once."""
+    return _exposure(standing().filter(party__in=parties).order_by(*_BEST_FIRST)).holdings
+
+
 def old_quorums() -> list[OldQuorum]:
     """Return the old quorums of all keys, the oldest first. Read only the generations with enough rows for one.
 

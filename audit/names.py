@@ -32,6 +32,15 @@ class ReportedName(TypedName):
         return made
 
 
+class RemovedName(TypedName):
+    """The name of a removed peer, such as "c (removed)". Its party was verified, but is trusted no more."""
+
+
+def is_removed(name: str) -> bool:
+    """Return whether a verified name is that of a removed peer. No peer's name has a space."""
+    return " (removed" in name
+
+
 def uuids_in(ids: Collection[str]) -> list[str]:
     """Return those ids that are UUIDs. A query of a UUID column fails for any other text."""
     return [text for text in ids if _UUID.fullmatch(text)]

@@ -41,6 +41,9 @@ class PartyDirectory(Protocol):
     def last_holders(self, parties: Collection[bytes]) -> Mapping[bytes, str]:
         """Return the peer's name for each party of a peer, also if only that peer's former card has proved it."""
 
+    def names(self, parties: Collection[bytes]) -> Mapping[bytes, str | None]:
+        """Return `holders`, and a name like "c (removed)" for each other party of a removed peer. Make one query."""
+
     def learn_signers(self, signers: Mapping[bytes, str]) -> None:
         """Record each unnamed party as that of the peer whose identity key has the given digits, if there is one."""
 
@@ -49,6 +52,9 @@ class PartyDirectory(Protocol):
 
     def suspended_names(self) -> Collection[str]:
         """Return the names of the peers that operators have suspended."""
+
+    def unreachable_names(self) -> Collection[str]:
+        """Return the names of the suspended peers with which not even receipts are exchanged."""
 
     def former_cards(self) -> Sequence[EndedCard]:
         """Return the cards that operators have replaced or removed."""
@@ -62,13 +68,15 @@ def register(directory: PartyDirectory) -> None:
     _DIRECTORY[:] = [directory]
 
 
-def holders_of(ids: Collection[str]) -> dict[str, str | None]:
+def holders_of(ids: Collection[str], *, with_removed: bool = False) -> dict[str, str | None]:
     """Return the peer's name for each party of a peer, and None for each party of this vertex.
 
-    `ids` are keygen ids or parties in hex. Other texts are ignored.
+    `ids` are keygen ids or parties in hex. Other texts are ignored. `with_removed` adds the names of removed peers,
+    which are only for display.
     """
     parties = {text: bytes.fromhex(found[1] or found[2]) for text in ids if (found := _PARTY.fullmatch(text))}
-    holders = _DIRECTORY[0].holders(set(parties.values())) if parties else {}
+    read = _DIRECTORY[0].names if with_removed else _DIRECTORY[0].holders
+    holders = read(set(parties.values())) if parties else {}
     return {text: holders[party] for text, party in parties.items() if party in holders}
 
 
@@ -90,6 +98,11 @@ def peers_by_digits() -> Mapping[str, str]:
 def suspended_peers() -> Collection[str]:
     """Return the names of the peers that operators have suspended."""
     return _DIRECTORY[0].suspended_names()
+
+
+def unreachable_peers() -> Collection[str]:
+    """Return the names of the suspended peers with which not even receipts are exchanged."""
+    return _DIRECTORY[0].unreachable_names()
 
 
 def former_cards() -> Sequence[EndedCard]:

@@ -11,7 +11,7 @@ from django.utils.text import get_text_list
 
 from audit import peer_names
 from audit import services as audit
-from audit.names import ReportedName, TypedName, uuids_in
+from audit.names import RemovedName, ReportedName, TypedName, is_removed, uuids_in
 from keys.cards.signed import grouped_digits
 from keys.models import ApiUser, KeyShare, PartyName, Policy, Rule, WebhookEndpoint
 from mpc.identity import PUBLIC_BYTES, decode_keygen_id
@@ -33,7 +33,8 @@ def names(ids: Collection[str]) -> dict[str, str]:
         rows = PartyName.objects.filter(party__in=list(parties.values())).values_list("party", "name", "reported_by")
         typed = {bytes(party): ReportedName.of(name, by) if by else TypedName(name) for party, name, by in rows}
         found |= {keygen_id: typed[public] for keygen_id, public in parties.items() if public in typed}
-    return found | verified_names(parties)
+    verified = verified_names(parties)
+    return found | {party: RemovedName(name) if is_removed(name) else name for party, name in verified.items()}
 
 
 def generation_names(ids: Collection[str]) -> dict[str, str]:
@@ -44,8 +45,23 @@ def generation_names(ids: Collection[str]) -> dict[str, str]:
 
 
 def verified_names(parties: Collection[str]) -> dict[str, str]:
-    """Return the names of those parties that belong to a peer or to this vertex, with at most one query."""
-    return {party: name or settings.VERTEX_NAME for party, name in peer_names.holders_of(parties).items()}
+    """Return the names of those parties that belong to a peer or to this vertex, with at most one query.
+
+    The party of a removed peer has a name like "c (removed)".
+    """
+    holders = peer_names.holders_of(parties, with_removed=True)
+    return {party: name or settings.VERTEX_NAME for party, name in holders.items()}
+
+
+def parties_called(name: str) -> set[bytes]:
+    """Return the unverified parties to which an operator or a move has given the name of this peer or removed peer.
+
+    A joining vertex knows an absent leaver's party only in this way. A move with several of them gives each all names.
+    """
+    plain = name.partition(" (removed")[0].lower()
+    rows = PartyName.objects.filter(name__icontains=plain).values_list("party", "name")
+    parties = {bytes(party).hex() for party, given in rows if plain in given.lower().split(" or ")}
+    return set(map(bytes.fromhex, parties - verified_names(parties).keys()))
 
 
 def party_digits(keygen_id: str) -> str:

@@ -133,7 +133,7 @@ def _bind_questions() -> None:
     from keys.names import generation_names
     from keys.names import names as key_names
     from keys.policies import callers, changes, statements
-    from peers import as_callers, revived
+    from peers import as_callers, former_names, revived
     from peers.kits import custodians
     from peers.names import PeerDirectory
     from peers.plans import accounts, progress, terms
@@ -152,7 +152,7 @@ def _bind_questions() -> None:
     callers.register(as_callers.lock_named)
     peer_names.register(PeerDirectory())
     selectors.register_attempt_search(events_of_attempt)
-    move_keys.register(progress.plan_of_move)
+    move_keys.register(former_names.plan_of_move)
     statements.register_history(has_other_version)
     revived.register(approvals.still_awaited)
 
@@ -191,7 +191,7 @@ def _bind_decisions() -> None:
     from peers.plans.decisions import NewKey, PlannedMove
     from peers.renewal.orders import SwitchCard
     from peers.services.accepting import AcceptPeer, AcceptPeers
-    from peers.services.suspending import ResumePeer
+    from peers.services.suspending import ResumePeer, ResumeReceipts
     from reshare.backups.decisions import APPROVE_BACKUPS, DELETE_FILES
     from reshare.ledger.decisions import DESTROYED
     from reshare.ledger.keystore_copies import KEYSTORE_UNCOPIED
@@ -211,6 +211,7 @@ def _bind_decisions() -> None:
     policies = *CALLS, PolicyOfKey(), PolicyOfUser(), RemoveRule(), ChangeSchedule(), TokenDecimals()
     reshares = *CHOICES.values(), PlannedMove(), BackupsDestroyed()
     ledger = DESTROYED, LOST, FOUND, STOLEN, REFUSED, KEYSTORE_UNCOPIED
-    peers = AcceptPeer(), AcceptPeers(), ResumePeer(), SwitchCard(), NewKey(), MakeKit(), EnrolCustodian()
-    for decision_kind in (*shares, *backups, *access, *policies, *reshares, *ledger, *peers, *orders.KINDS):
+    peers = AcceptPeer(), AcceptPeers(), ResumePeer(), ResumeReceipts(), SwitchCard()
+    plans = NewKey(), MakeKit(), EnrolCustodian()
+    for decision_kind in (*shares, *backups, *access, *policies, *reshares, *ledger, *peers, *plans, *orders.KINDS):
         register(decision_kind)

@@ -1,5 +1,6 @@
 """The directory that gives the lower apps the names of peers, and the search for a peer's events."""
 
+import re
 from collections.abc import Collection, Mapping
 from functools import lru_cache
 
@@ -14,10 +15,11 @@ from audit.models.events import BY_PEERS
 from audit.searching import whole_pattern
 from keys.party_lists import digits_of
 from peers import queries, selectors
-from peers.models import FormerCard, Peer, PeerParty
+from peers.models import FormerCard, Peer, PeerParty, RemovedParty, RemovedPeer
 from peers.parties.queries import store_party, unnamed_among
 
 _PREFIX = "peer:"
+_REMARK = re.compile(r" \(removed[, 0-9]*\)\Z")
 # The events that can mention another vertex's party.
 _WITH_PARTIES = (
     *(f"{kind}.failed" for kind in ("export", "import", "keygen", "kit", "reshare", "sign")),
@@ -41,6 +43,9 @@ class PeerDirectory:
             bytes(party): name for party, name in rows.values_list("party", Coalesce("peer__name", "former_peer__name"))
         }
 
+    def names(self, parties: Collection[bytes]) -> dict[bytes, str | None]:
+        return {bytes(party): name for party, name in queries.names_of(parties)}
+
     def learn_signers(self, signers: Mapping[bytes, str]) -> None:
         if not (unnamed := unnamed_among(list(signers))):
             return
@@ -55,6 +60,9 @@ class PeerDirectory:
     def suspended_names(self) -> set[str]:
         return set(Peer.objects.exclude(suspended_at=None).values_list("name", flat=True))
 
+    def unreachable_names(self) -> set[str]:
+        return set(Peer.objects.filter(suspended_at__isnull=False, receipts_only=False).values_list("name", flat=True))
+
     def former_cards(self) -> list[FormerCard]:
         return selectors.former_cards()
 
@@ -62,9 +70,10 @@ class PeerDirectory:
 def events_of(text: str) -> Q:
     """Return the condition for the events by or about the peer with this name, and those that mention its parties.
 
-    The name may be in any case, may have the prefix `peer:`, and may be that of a removed peer.
+    The name may be in any case, may have the prefix `peer:`, and may be that of a removed peer. Events name a peer
+    as it was called then, so "c" and "c (removed)" find the same ones.
     """
-    name = text[len(_PREFIX) :] if text.lower().startswith(_PREFIX) else text
+    name = _REMARK.sub("", text[len(_PREFIX) :] if text.lower().startswith(_PREFIX) else text)
     present = Peer.objects.filter(name__regex=whole_pattern(name)).values_list("name", flat=True)
     removals = Event.objects.filter(action="peer.removed", subject__regex=whole_pattern(_PREFIX + name))
     names = {*present, *(subject.removeprefix(_PREFIX) for subject in removals.values_list("subject", flat=True))}
@@ -83,8 +92,10 @@ def _as_holder(names: Collection[str]) -> Q:
         return Q(pk__in=[])
     in_hex = Func("party", template="encode(%(expressions)s, 'hex')", output_field=TextField())
     parties = PeerParty.objects.filter(peer__name__in=names).values_list(in_hex)
+    removed = [peer.id for peer in RemovedPeer.objects.only("name") if peer.former_name in names]
+    former = RemovedParty.objects.filter(peer__in=removed).values_list(in_hex)
     named = Func(
         "data", template="(%(expressions)s -> 'party_names' ->> (data ->> 'holder'))", output_field=TextField()
     )
     party = Substr(KT("data__holder"), len("vtx1") + 1, 64, output_field=TextField())
-    return Q(In(named, list(names)) | In(party, parties), action__in=_OF_HOLDERS)
+    return Q(In(named, list(names)) | In(party, parties) | In(party, former), action__in=_OF_HOLDERS)

@@ -23,6 +23,8 @@ urlpatterns: list[URLPattern] = [
     path("peers", peers.Peers.as_view()),
     path("peers/<str:name>", peers.PeerView.as_view()),
     path("peers/<str:name>/suspend", peers.Suspend.as_view()),
+    path("peers/<str:name>/limit", peers.Limit.as_view()),
+    path("peers/<str:name>/relay-revoked", peers.RelayRevoked.as_view()),
     path("peers/<str:name>/resume", peers.Resume.as_view()),
     *(path(f"{scheme.value}/keygen", plans.Keygen.as_view(scheme=scheme.value)) for scheme in SCHEMES),
     *(path(f"{scheme.value}/refresh", plans.Refresh.as_view(scheme=scheme.value)) for scheme in SCHEMES),

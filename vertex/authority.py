@@ -86,6 +86,8 @@ ROUTES: dict[Decider, dict[str, str]] = {
             "POST /address-book",
             "DELETE /address-book/{address_id}",
             "POST /peers/{name}/suspend",
+            "POST /peers/{name}/limit",
+            "POST /peers/{name}/relay-revoked",
             "DELETE /peers/{name}",
             "POST /custodian-challenges",
             "DELETE /custodians/{name}",

@@ -43,7 +43,7 @@ class Holding(models.Model):
     threshold = models.PositiveSmallIntegerField()
     is_old = models.BooleanField()  # false for the present generation, and for new shares that are waiting
     party = models.BinaryField(max_length=32)
-    holder = models.CharField(max_length=64, db_default="", blank=True)  # the name of the party's vertex, once verified
+    holder = models.CharField(max_length=100, db_default="", blank=True)  # the verified name of the party's vertex
     kind = models.CharField(max_length=16, choices=Kind.choices)
     count = models.PositiveIntegerField(db_default=1)
     declaration = models.BinaryField(null=True)

@@ -15,7 +15,7 @@ from django.http import Http404, HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from audit.names import TypedName, names_of
+from audit.names import RemovedName, TypedName, names_of
 from audit.peer_names import keygen_ids_in
 from audit.risks import Risk, caution, danger, note, ranked
 from audit.selectors import last_events
@@ -28,7 +28,7 @@ from console.pages.plans import lines_of
 from console.toolkit.drawings import ring
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.status import skipped
-from console.toolkit.status.key_warnings import link, operating_warnings
+from console.toolkit.status.key_warnings import link, operating_warnings, removed_holders
 from console.toolkit.status.waiting import waiting_for
 from console.toolkit.wording.events import names_for, sentence, vocabularies_for
 from console.toolkit.wording.labels import Fact, plain_name, whole, with_capital
@@ -152,7 +152,7 @@ def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
         "missing": missing,
         "public_key": public_key_hex(share.scheme, share.public_key),
         "parties": by_name,
-        "unverified": [party for party in parties if not party.verified],
+        "unverified": [party for party in parties if not party.verified and not isinstance(party.name, RemovedName)],
         "names": names,
         "ring": ring(share.threshold, nodes),
         **_listed_generations(request, share, shares),
@@ -208,6 +208,8 @@ def _warnings(share: KeyShare, page: Mapping[str, Any]) -> Iterator[Risk]:
         is_lifted = all(party["lifted_by"] for party in unpaired)
         advice = "Refresh the shares." if is_lifted else "Lift the ban, then refresh the shares, or change the quorum."
         yield caution(format_html("This vertex can't sign together with {}.", peers), advice)
+    if share.state in KeyShare.SIGNING:
+        yield from removed_holders(share, [party.name for party in page["parties"]])
     if page["absent"]:
         text = "A reshare marked {} as absent, but this page still counts that share."
         advice = link("#losses", "If that vertex is gone for good, record it as lost")

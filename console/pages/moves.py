@@ -23,14 +23,16 @@ from console.pages import plans
 from console.pages.decisions import decision_url
 from console.pages.holds import move_hold
 from console.pages.ledger import remain_of
+from console.pages.remaining import lists_of
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.lists.admins import GrowingAdmin
 from console.toolkit.status import skipped
 from console.toolkit.status.progress import MovedKeys
 from console.toolkit.wording import plans as plan_words
 from console.toolkit.wording.labels import Text, badge, counted, quoted
-from console.toolkit.wording.parties import change_text
+from console.toolkit.wording.parties import change_text, keygen_ids
 from console.toolkit.wording.vertices import Vertices, known_digits
+from peers.former_names import with_removed_names
 from peers.models import Plan
 from peers.plans import facts
 from peers.plans.content import works_without
@@ -111,7 +113,9 @@ class MoveAdmin(GrowingAdmin):
             raise Http404
         plan = Plan.objects.filter(move=move).defer("rules").first()
         if request.method != "POST":
-            live = _live(move, read(plan) if plan is not None else None)
+            live = _live(move, with_removed_names(read(plan)) if plan is not None else None)
+            if "moved" in live["numbers"] and not live.get("is_open"):
+                live["leavers"] = lists_of(_leavers(move))
             live["held"] = move_hold(move)
             if plan is not None and live["phase"] not in _UNKNOWN_RESULT:
                 live |= plans.whole_request(parts_of(plan))
@@ -125,6 +129,13 @@ class MoveAdmin(GrowingAdmin):
         except ApiError as error:
             messages.error(request, f"Nothing was changed: {error.message.removeprefix('absent: ')}.")
         return HttpResponseRedirect(request.path)
+
+
+def _leavers(move: Move) -> set[str]:
+    """Return the names of the companies whose parties a move has taken out of a quorum."""
+    rows = Reshare.objects.filter(moved__move=move).exclude(completed_at=None).values_list("old_parties", "new_parties")
+    left = {party for old, new in rows for party in old if party not in new}
+    return {name for names in names_of(keygen_ids(left)).values() for name in names.split(" or ")}
 
 
 def _order(request: HttpRequest, move: Move, plan: Plan | None) -> None:

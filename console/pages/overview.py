@@ -44,6 +44,7 @@ from keys.selectors import public_key_hex
 from node.health import readiness
 from peers.alarms import UNFINISHED, alarming_peers
 from peers.renewal.progress import progress, running_renewal
+from peers.selectors import keys_with_removed_holders
 from reshare.backups.approval import backup_fault
 from reshare.ledger.unrecoverable import unrecoverable_keys
 from reshare.models import Reshare, ShareReport
@@ -260,6 +261,15 @@ def _ledger_alarms() -> list[Item]:
     return [Item(title, "", advice, since, page) for title, advice, since, page in alarms]
 
 
+def _removed_holders() -> Iterator[Item]:
+    """Yield the alarm about the keys in use of which a removed peer holds a share."""
+    if removed_at := keys_with_removed_holders():
+        first = min(removed_at, key=removed_at.__getitem__)
+        title = f"A removed peer still holds a share of {counted(len(removed_at), 'key')}"
+        url = reverse("admin:keys_keyshare_change", args=[first])
+        yield Item(title, "", "Change the quorum, and mark that holder as absent", removed_at[first], url)
+
+
 def _leavers() -> Iterator[Item]:
     """Yield the operators who were disabled lately, and have seen API keys that still work."""
     events = Event.objects.filter(action="operator.disabled", time__gt=timezone.now() - SHOWN_FOR).order_by("seq")
@@ -278,7 +288,7 @@ def _unfinished_renewal() -> Iterator[Item]:
 
 def _late() -> Section:
     """Return the alarms about no single reshare, and calls that have waited for longer than `_PATIENCE`."""
-    section = Section([*_ledger_alarms(), *_leavers(), *_unfinished_renewal()])
+    section = Section([*_ledger_alarms(), *_removed_holders(), *_leavers(), *_unfinished_renewal()])
     waiting = ProtocolSession.objects.filter(
         finished_at=None, state__in=("joining", "waiting"), reshare=None, created_at__lt=timezone.now() - _PATIENCE
     )

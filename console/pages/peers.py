@@ -20,6 +20,8 @@ from audit.selectors import last_events
 from audit.services.people import PROPOSE
 from console.pages import requests
 from console.pages.decisions import decision_url, links
+from console.pages.ledger import Action
+from console.pages.remaining import company_url, list_of
 from console.summaries.cards import large_digits
 from console.toolkit.forms.cards import CardForms, CardsRefused
 from console.toolkit.forms.decision import actor_of
@@ -38,13 +40,15 @@ from peers.cards import own_card, read_card
 from peers.models import Peer
 from peers.plans.members import Members
 from peers.plans.standing import all_standing, standing_end, standing_line
-from peers.services.suspending import ResumePeer, peer_remove, peer_suspend
-from reshare.ledger.decisions import HOLDER
+from peers.remaining import Company, Kind, Remaining
+from peers.services.removing import peer_remove, relay_revoked
+from peers.services.suspending import ResumePeer, ResumeReceipts, peer_limit, peer_suspend
+from reshare.ledger.decisions import HOLDER, HoldingDecision
 from reshare.ledger.losses import FOUND, LOST
+from reshare.ledger.write_offs import REFUSED, STOLEN
 from vertex.errors import ApiError
 
-_SHOWN = 20  # maximum number of keys, policies and events on a peer's page
-_SEARCHED = 500  # number of the newest keys in which a peer's page looks for its parties
+_SHOWN = 20  # maximum number of policies and events on a peer's page
 
 
 def _why_no_effect(policy: Policy, *, is_used: bool) -> str:
@@ -62,6 +66,18 @@ def _standing_approvals(peer: Peer) -> list[tuple[Any, dict[str, Any], SafeStrin
     return [
         (row, line, quorum_text(row.threshold, known(line["parties"]))) for row, line in zip(rows, lines, strict=True)
     ]
+
+
+def _steps(remaining: Remaining) -> list[Action]:
+    """Return the requests and decisions that fit what a company still has."""
+    company, steps = remaining.company, []
+    holder, holds_keys = HOLDER + company.name, remaining.get(Kind.KEYS) is not None
+    if isinstance(company, Peer) and (holds_keys or company.suspended_at is None):
+        steps.append(Action("Replace this peer", reverse("admin:peers_peer_replace", args=[company.pk])))
+    kinds: list[HoldingDecision] = [REFUSED] if remaining.get(Kind.UNERASED) else []
+    kinds += [LOST, STOLEN] if holds_keys or remaining.get(Kind.UNERASED) else []
+    kinds += [FOUND] if FOUND.candidates().filter(holder=company.name).exists() else []
+    return steps + [Action(kind.title, decision_url(kind.name, holder)) for kind in kinds]
 
 
 @admin.register(Peer)
@@ -97,6 +113,7 @@ class PeerAdmin(ReadOnlyAdmin):
         if cards.is_sent and (answer := self._request_decision(request, cards)) is not None:
             return answer
         context: dict[str, Any] = {"cards": cards if may_propose else None, "former_cards": selectors.former_cards()}
+        context["removed_peers"] = selectors.removed_peers()
         with suppress(ApiError):  # no worker has made the card yet
             card = own_card()
             context |= {"card": card, "digits": large_digits(card.digits)}
@@ -117,84 +134,108 @@ class PeerAdmin(ReadOnlyAdmin):
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
-        peer = self.get_object(request, object_id)
+        peer = (
+            self.get_object(request, object_id)
+            or selectors.removed_peers().filter(id__in=uuids_in([object_id])).first()
+        )
         if not self.has_view_permission(request, peer):
             raise PermissionDenied
         if peer is None:
             raise Http404
         if request.method != "POST":
-            return TemplateResponse(request, "console/peer.html", self._context(request, peer))
-        changes = {"suspend": self._suspend, "remove": self._remove, "end_standing": self._end_standing}
-        change = changes.get(request.POST.get("change", ""))
-        if change is None or not request.user.has_perm(PROPOSE):
+            if isinstance(peer, Peer):
+                return TemplateResponse(request, "console/peer.html", self._context(request, peer))
+            return TemplateResponse(request, "console/removed_peer.html", self._company_context(request, peer))
+        changes = {
+            "suspend": self._suspend,
+            "limit": self._limit,
+            "remove": self._remove,
+            "end_standing": self._end_standing,
+        }
+        change = request.POST.get("change", "")
+        if change not in (*changes, "relay_revoked") or not request.user.has_perm(PROPOSE):
             raise PermissionDenied
         try:
-            return change(request, peer)
-        except ApiError as error:  # another operator has just removed the peer
-            raise Http404 from error
+            if change == "relay_revoked":
+                relay_revoked(name=peer.name, actor=actor_of(request))
+                messages.success(request, "Its relay access is recorded as revoked.")
+            elif isinstance(peer, Peer):
+                changes[change](request, peer)
+            else:
+                messages.error(request, "Nothing was changed: this peer is already removed.")
+        except ApiError as error:
+            messages.error(request, f"Nothing was changed: {error.message}.")
+        return HttpResponseRedirect(company_url(peer))
 
     @staticmethod
-    def _suspend(request: HttpRequest, peer: Peer) -> HttpResponse:
+    def _suspend(request: HttpRequest, peer: Peer) -> None:
         reason = request.POST.get("reason", "").replace("\0", "")[:MAX_REASON]  # no reason may prevent a suspension
         peer_suspend(name=peer.name, actor=actor_of(request), reason=reason)
         messages.success(request, "The peer is suspended.")
-        return HttpResponseRedirect(request.path)
 
     @staticmethod
-    def _end_standing(request: HttpRequest, peer: Peer) -> HttpResponse:
+    def _limit(request: HttpRequest, peer: Peer) -> None:
+        peer_limit(name=peer.name, actor=actor_of(request))
+        messages.success(request, "The peer is limited to exchanging receipts.")
+
+    @staticmethod
+    def _end_standing(request: HttpRequest, peer: Peer) -> None:
         row = peer.standing_approvals.filter(id__in=uuids_in([request.POST.get("standing", "")])).first()
         if row is None:
             messages.error(request, "Nothing was changed: this standing approval no longer exists.")
         else:
             standing_end(standing_id=row.id, actor=actor_of(request))
             messages.success(request, "The standing approval has ended. Operators must now approve each new key.")
-        return HttpResponseRedirect(request.path)
 
     @staticmethod
-    def _remove(request: HttpRequest, peer: Peer) -> HttpResponse:
+    def _remove(request: HttpRequest, peer: Peer) -> None:
         if cleaned(request.POST.get("name", "")).lower() != peer.name.lower():
             messages.error(request, f"Nothing was removed. To confirm, type the peer's name: {peer.name}.")
-            return HttpResponseRedirect(request.path)
-        peer_remove(name=peer.name, actor=actor_of(request))
+            return
+        peer_remove(name=peer.name, actor=actor_of(request), despite_keys="despite_keys" in request.POST)
         messages.success(request, f"The peer {peer.name} is removed.")
-        return HttpResponseRedirect(reverse("admin:peers_peer_changelist"))
+
+    def _company_context(self, request: HttpRequest, company: Company) -> dict[str, Any]:
+        """Return the variables that the pages of peers and of removed peers have in common."""
+        listed, may_propose = list_of(company), request.user.has_perm(PROPOSE)
+        remaining: Remaining = listed["remaining"]
+        return {
+            **self.admin_site.each_context(request),
+            "title": company.name,
+            "opts": self.opts,
+            "media": self.media,
+            "original": company,
+            "peer": company,
+            "card": read_card(company.card),
+            "list": listed,
+            "held_keys": remaining.get(Kind.KEYS),
+            "has_relay_access": remaining.get(Kind.RELAY) is not None,
+            "steps": _steps(remaining) if may_propose else [],
+            "may_propose": may_propose,
+        }
 
     def _context(self, request: HttpRequest, peer: Peer) -> dict[str, Any]:
         card, events = read_card(peer.card), last_events(subjects=[peer.actor], limit=_SHOWN)
         names, policies = names_for(events), selectors.policies_by_use(peer.name, limit=_SHOWN + 1)
-        holder = HOLDER + peer.name
         return {
-            **self.admin_site.each_context(request),
-            "title": peer.name,
-            "opts": self.opts,
-            "media": self.media,
-            "original": peer,
-            "peer": peer,
+            **self._company_context(request, peer),
             "activity": peer.activity,
             "state": self.state_badge(peer),
             "alarm": UNFINISHED if peer.activity.leaves_unfinished else "",
             "trouble": Trouble.read().of_peer(peer.name),
-            "card": card,
             "digits": large_digits(card.digits),
             "former_cards": [former for former in selectors.former_cards() if former.name.lower() == peer.name.lower()],
             "letters": sorted((why.replace("_", " "), n) for why, n in peer.activity.letters_refused.items()),
             "policies": [(policy, _why_no_effect(policy, is_used=is_used)) for policy, is_used in policies],
-            "keys": selectors.keys_shared_with(peer, among=_SEARCHED)[: _SHOWN + 1],
             "standing": _standing_approvals(peer),
             "shown": _SHOWN,
-            "searched": _SEARCHED,
             "history": [(event.time, sentence(event, names)) for event in events],
             "names": names,
-            "may_propose": request.user.has_perm(PROPOSE),
-            "lost_url": decision_url(LOST.name, holder),
-            "found_url": decision_url(FOUND.name, holder)
-            if FOUND.candidates().filter(holder=peer.name).exists()
-            else "",
-            "choices": links({ResumePeer.name: peer.actor}),
+            "choices": links({ResumeReceipts.name: peer.actor, ResumePeer.name: peer.actor}),
         }
 
     def state_badge(self, peer: Peer) -> SafeString:
-        marks = [badge("active" if peer.suspended_at is None else "suspended")]
+        marks = [badge("receipts only", "warn") if peer.receipts_only else badge(peer.state)]
         marks += [badge("doesn't finish", "bad")] if peer.activity.leaves_unfinished else []
         return format_html_join(" ", "{}", zip(marks))
 

@@ -32,6 +32,7 @@ from keys import clock
 from keys.models import KeyShare
 from keys.safeguards.stopping import MAX_REASON
 from keys.selectors import public_key_hex
+from peers.former_names import with_removed_names
 from peers.kits.checks import waiting_keys
 from peers.kits.files import unfinished_kits
 from peers.models import Plan, PlannedKey
@@ -229,7 +230,9 @@ class PlanAdmin(GrowingAdmin):
         if plan is None:
             raise Http404
         if request.method != "POST":
-            return progress_page(self, request, "request_progress", title="Request", **live_of(read(plan)))
+            return progress_page(
+                self, request, "request_progress", title="Request", **live_of(with_removed_names(read(plan)))
+            )
         if request.POST.get("change") != "cancel" or not request.user.has_perm(PROPOSE):
             raise PermissionDenied
         cancel(request, plan)

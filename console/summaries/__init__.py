@@ -63,3 +63,4 @@ def register_summarisers() -> None:
     register("peers", cards.cards_summary)
     register("renewal", cards.renewal_summary)
     register("resume_peer", access.resume_peer_summary)
+    register("resume_receipts", access.resume_receipts_summary)

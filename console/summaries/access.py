@@ -1,5 +1,7 @@
 """Summaries of the decisions that let a person, a peer or this vertex act."""
 
+from dataclasses import replace
+
 from django.utils.html import format_html
 
 from console.summaries.cards import large_digits
@@ -53,3 +55,10 @@ def resume_peer_summary(case: Case) -> Summary:
     wish = format_html("resume the suspended peer {}", bold(statement["peer"]))
     final = "One operator can suspend it again, but signatures it has already obtained remain valid."
     return Summary(wish, final, facts=facts, replaces=["peer", "digits", "suspended_by", "policies"])
+
+
+def resume_receipts_summary(case: Case) -> Summary:
+    """Return the summary of the decision to exchange only receipts with a suspended peer."""
+    wish = format_html("exchange receipts again with the suspended peer {}", bold(case.statement["peer"]))
+    final = "Its permissions and standing approvals end, even if it is resumed later."
+    return replace(resume_peer_summary(case), wish=wish, final=final)

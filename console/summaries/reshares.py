@@ -8,7 +8,7 @@ from django.db.models import F, QuerySet
 from django.utils.html import format_html
 
 from audit.models import Deletion
-from audit.names import names_of, uuids_in
+from audit.names import RemovedName, names_of, uuids_in
 from audit.risks import Risk, caution, danger, note
 from audit.statement import DeletionStatement
 from console.summaries.quorum_risks import party_warnings
@@ -69,8 +69,9 @@ def signed_names(reshares: QuerySet[Reshare]) -> dict[str, dict[str, str]]:
 
 
 def with_signed(names: Mapping[str, str], signed: Mapping[str, str]) -> dict[str, str]:
-    """Return `names` with those of `signed_names`. A verified name stays."""
-    return {**names, **{party: name for party, name in signed.items() if not is_verified(names.get(party))}}
+    """Return `names` with those of `signed_names`. A verified name stays, also that of a removed peer."""
+    proved = {party: name for party, name in names.items() if is_verified(name) or isinstance(name, RemovedName)}
+    return {**names, **signed, **proved}
 
 
 def party_names(parties: Iterable[str], reshares: QuerySet[Reshare]) -> dict[str, str]:

@@ -6,7 +6,7 @@ from math import cos, pi, sin
 
 from django.utils.text import Truncator
 
-from audit.names import TypedName
+from audit.names import RemovedName, TypedName
 
 _CENTRE_X, _CENTRE_Y, _RADIUS_X, _RADIUS_Y = 150.0, 90.0, 104.0, 74.0
 _NAMED, _LETTERS = 8, 12  # the most nodes that have room for a name, and the longest name that fits
@@ -61,6 +61,8 @@ def _short_name(name: str | None) -> str:
     """Return a name that fits into a node. One that is not verified gets a question mark, which no peer's name has."""
     if name is None:
         return "unknown?"
+    if isinstance(name, RemovedName):
+        return "removed"
     return (
         f"“{Truncator(name).chars(_LETTERS - 2)}”?" if isinstance(name, TypedName) else Truncator(name).chars(_LETTERS)
     )

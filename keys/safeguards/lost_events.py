@@ -24,7 +24,7 @@ STOPPING = _by_kind(
             policy.grants_removed policy.of_user policy.rule_added policy.rule_removed policy.schedule_set
             rule.deleted""",
         "A peer has its earlier card, standing or approval again.": """
-            peer.accepted peer.removed peer.resumed peer.suspended standing_approval.ended""",
+            peer.accepted peer.limited peer.removed peer.resumed peer.suspended standing_approval.ended""",
         "A removed custodian can get a kit again.": "custodian.removed",
         "A decision is open again, and its effect is undone.": """
             decision.taken decision.rejected approval.approved approval.denied deletion.rejected""",
@@ -50,7 +50,7 @@ REVOKING = frozenset(
     {
         *("api_key.revoked", "user.deleted", "operator.disabled", "operator.password_changed"),
         *("operator.session_ended", "passkey.removed", "custodian.removed", "user.retired", "key.owner_changed"),
-        *("peer.removed", "peer.suspended", "standing_approval.ended"),
+        *("peer.limited", "peer.removed", "peer.suspended", "standing_approval.ended"),
         *("policy.caller_removed", "policy.callers_replaced", "policy.grants_removed"),
     }
 )
@@ -83,7 +83,7 @@ HARMLESS = _by_kind(
         "The earlier worker is noticed again if it is still running.": "erasure.memory_uncleared",
         "The events are in the database again, and their file stays.": "audit.sealed",
         "It concerns an alarm or a notification, on which no permission depends.": """
-            audit.head_conflict audit.log_replaced party.downgraded peer.unfinished
+            audit.head_conflict audit.log_replaced party.downgraded peer.relay_revoked peer.unfinished
             webhook.created webhook.disabled webhook.retried""",
         "The journal holds the vote. Without a vote, the deletion waits for a confirmation.": "deletion.confirmed",
         "The signers keep their receipts, and the journal holds what this party did because of them.": (

@@ -169,3 +169,5 @@ class LedgerEvidence(Letter, frozen=True, tag="accounts"):
 Content = (
     LedgerEvidence | Invitation | Answer | Decided | Settled | WhichParties | Parties | Ask | Position | Start | End
 )
+# All that a peer which is limited to receipts can send and get: the ledger's evidence, and whose parties it is about.
+RECEIPT_LETTERS = (LedgerEvidence, WhichParties, Parties)

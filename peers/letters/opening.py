@@ -8,7 +8,7 @@ from django.conf import settings
 from mpc.params import RESHARE_PROTOCOL
 from peers.letters import queries
 from peers.letters.envelope import BadLetter
-from peers.letters.kinds import Content
+from peers.letters.kinds import RECEIPT_LETTERS, Content
 from peers.letters.refusals import count_refusal
 from peers.letters.sending import channel_to, send_if_possible
 from peers.models import Peer
@@ -46,9 +46,11 @@ def open_letter(relay: str, letterbox: str, letter: bytes) -> ReceivedLetter | N
         return None
     peer, last_contact, now = found
     try:
-        if peer.suspended_at is not None:
+        if peer.suspended_at is not None and not peer.receipts_only:
             raise BadLetter("suspended")
         claims = channel_to(peer).read(letter)
+        if peer.receipts_only and not isinstance(claims.content, RECEIPT_LETTERS):
+            raise BadLetter("suspended")
         # Remember the id for as long as the letter can be timely.
         seen = f"{settings.VERTEX_NAME}:letter:{peer.id.hex}:{claims.jti.hex}"
         if not redis_commands.send(("SET", seen, 1, "NX", "EX", 2 * MAX_SKEW + 1))[0]:

@@ -9,9 +9,10 @@ from vertex.postgres.rows import execute, fetch
 
 
 def peers_named(names: Collection[str]) -> list[tuple[Peer, datetime]]:
-    """Return those of these peers that are not suspended, each with the database's time."""
+    """Return those of these peers that get letters, each with the database's time."""
     query = """
-        SELECT {peer:-card}, clock_timestamp() FROM peers_peer AS peer WHERE name = ANY(%s) AND suspended_at IS NULL
+        SELECT {peer:-card}, clock_timestamp() FROM peers_peer AS peer
+         WHERE name = ANY(%s) AND (suspended_at IS NULL OR receipts_only)
     """
     return fetch(query, [list(names)], peer=Peer)
 
@@ -32,9 +33,9 @@ def record_contact(peer_id: UUID) -> None:
 
 
 def letterboxes_of_active_peers() -> list[tuple[str, str | None]]:
-    """Return the common address and the secret of the letterbox of each peer that is not suspended."""
+    """Return the common address and the secret of the letterbox of each peer that may write."""
     query = """
         SELECT letterbox, letterbox_secret FROM peers_peer
-         WHERE letterbox IS NOT NULL AND suspended_at IS NULL ORDER BY letterbox
+         WHERE letterbox IS NOT NULL AND (suspended_at IS NULL OR receipts_only) ORDER BY letterbox
     """
     return fetch(query)

@@ -14,7 +14,7 @@ from keys.sessions.inboxes import address_at
 from keys.sessions.relay_health import Service
 from peers.letters import queries
 from peers.letters.envelope import Channel, channel
-from peers.letters.kinds import Content
+from peers.letters.kinds import RECEIPT_LETTERS, Content
 from peers.models import Peer
 from peers.own_keys import follow_renewal, own_keys
 from relay.client import Letter, RelayRefused, RelayUnavailable
@@ -46,6 +46,8 @@ def send(contents: Mapping[str, Content], *, relay: str | None = None) -> dict[s
     connection.close()
     letters = {}
     for peer, now in found:
+        if peer.receipts_only and not isinstance(contents[peer.name], RECEIPT_LETTERS):
+            continue
         way = channel_to(peer)
         letters[peer.name] = way, way.write(contents[peer.name], now=int(now.timestamp()))
     unsent = _post(relay or relays.resolve(None), letters)

@@ -1,7 +1,17 @@
 """Database models for peers, signing requests, plans, recovery kits and refresh schedules."""
 
 from peers.models.kits import Custodian, CustodianChallenge, KitFile, RemovedCustodian
-from peers.models.peers import Activity, CallersChange, FormerCard, OwnCard, Peer, PeerParty, QueuedClaim
+from peers.models.peers import (
+    Activity,
+    CallersChange,
+    FormerCard,
+    OwnCard,
+    Peer,
+    PeerParty,
+    QueuedClaim,
+    RemovedParty,
+    RemovedPeer,
+)
 from peers.models.plans import Plan, PlannedKey, StandingApproval
 from peers.models.requests import AwaitedDecision, SigningRequest
 from peers.models.schedule import RefreshTry
@@ -22,6 +32,8 @@ __all__ = [
     "QueuedClaim",
     "RefreshTry",
     "RemovedCustodian",
+    "RemovedParty",
+    "RemovedPeer",
     "SigningRequest",
     "StandingApproval",
 ]

@@ -35,6 +35,10 @@ class Peer(models.Model):
     letterbox_secret = models.CharField(max_length=64, null=True)
     suspended_at = models.DateTimeField(null=True)
     suspended_by = models.CharField(max_length=200, default="", blank=True)
+    receipts_only = models.BooleanField(
+        default=False, db_default=False
+    )  # the suspension lets the ledger's letters pass
+    relay_revoked_at = models.DateTimeField(null=True)  # when an operator stated that it has no key for the relays
     created_at = models.DateTimeField(auto_now_add=True)
 
     class Meta:
@@ -48,6 +52,50 @@ class Peer(models.Model):
     def actor(self) -> str:
         """The peer's name as a caller, and in the event log."""
         return f"peer:{self.name}"
+
+    @property
+    def state(self) -> str:
+        return "active" if self.suspended_at is None else "receipts_only" if self.receipts_only else "suspended"
+
+
+class RemovedPeer(models.Model):
+    """A company that was a peer, with that peer's id. Its parties keep their name, and its page says what remains."""
+
+    id = models.UUIDField(primary_key=True, editable=False)
+    name = models.CharField(max_length=100)  # from `peers.former_names`, such as "c (removed)"
+    card = models.TextField()
+    identity_key = models.TextField()  # PEM
+    relay_revoked_at = models.DateTimeField(null=True)
+    created_at = models.DateTimeField()  # of the peer
+    removed_at = models.DateTimeField(default=timezone.now)
+    state = "removed"
+
+    class Meta:
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return self.name
+
+    @property
+    def former_name(self) -> str:
+        """The name that it had as a peer, which another company may have now."""
+        return self.name.partition(" ")[0]
+
+    @property
+    def actor(self) -> str:
+        """The subject of its events."""
+        return f"peer:{self.former_name}"
+
+
+class RemovedParty(models.Model):
+    """A party that a removed peer had proved. It gives a name but no authority, and a `PeerParty` outranks it."""
+
+    party = models.BinaryField(primary_key=True, max_length=32)
+    peer = models.ForeignKey(RemovedPeer, on_delete=models.CASCADE, related_name="parties")
+    key_id = models.UUIDField(null=True, db_index=True)  # of this vertex's `Key`, if the party still held it then
+
+    class Meta:
+        default_permissions = ()
 
 
 class FormerCard(models.Model):

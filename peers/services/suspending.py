@@ -1,9 +1,10 @@
-"""The suspension and the removal of a peer, which one operator decides. Two operators end a suspension.
+"""The suspension of a peer, and its limit to receipts, which one operator decides. Two operators end either.
 
-Locks are taken in this order: the peer, policies, the event log.
+Locks are taken in this order: the peer, standing approvals, policies, the event log.
 """
 
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 
 from django.db import transaction
@@ -14,14 +15,16 @@ from audit.models import Decision, Event
 from audit.services import DecisionKind, OperatorAnswer, Question
 from audit.services.events import recorded_last
 from audit.services.people import PROPOSE, check_permission
-from keys.models import KeyShare
 from keys.policies.callers import remove_caller
-from peers.cards import keep_card, read_card
+from peers.cards import read_card
 from peers.models import Peer
-from peers.parties.statements import ask_again_about
+from peers.plans.standing import standing_end
+from peers.remaining import keys_held_by, parties_of, standing_approvals_with
 from peers.selectors import SUBJECT, get_peer, policies_naming
 from peers.signals import peer_admitted, peer_barred
 from vertex.errors import ApiError
+
+_SUSPENSION = ("suspended_at", "suspended_by", "receipts_only")
 
 
 @transaction.atomic
@@ -33,39 +36,54 @@ def peer_suspend(*, name: str, actor: str, reason: str = "") -> None:
     check_permission(actor, PROPOSE)
     with recorded_last():
         peer = get_peer(name, lock=True)
-        peer.suspended_at, peer.suspended_by = timezone.now(), actor
-        peer.save(update_fields=["suspended_at", "suspended_by"])
+        peer.suspended_at, peer.suspended_by, peer.receipts_only = timezone.now(), actor, False
+        peer.save(update_fields=_SUSPENSION)
         peer_barred.send(sender=Peer, peer=peer)
         audit.record(action="peer.suspended", actor=actor, subject=peer.actor, data={"reason": reason})
 
 
 @transaction.atomic
-def peer_resume(*, name: str, actor: str, reason: str = "") -> Decision | None:
-    """End a peer's suspension, or propose that. Return the decision if it still waits for a second operator, else None.
+def peer_limit(*, name: str, actor: str, reason: str = "") -> None:
+    """Suspend a peer that has left every key, but keep exchanging receipts with it. This also ends its permissions.
 
-    Raise `already_voted` if the peer is not suspended.
-    """
-    subject = get_peer(name, lock=True).actor
-    decision = audit.decide(kind=ResumePeer.name, subject=subject, answer=OperatorAnswer(actor, reason))
-    return decision if decision.state == Decision.State.PROPOSED else None
-
-
-@transaction.atomic
-def peer_remove(*, name: str, actor: str) -> None:
-    """Remove a peer. Its name leaves the `callers` of all policies, so that a later peer of this name inherits nothing.
-
-    Keys stay as they are.
+    Raise `bad_request_params` if it still holds keys, or is fully suspended.
     """
     check_permission(actor, PROPOSE)
     with recorded_last():
         peer = get_peer(name, lock=True)
-        remove_caller(name=peer.name, actor=actor)
+        if peer.suspended_at is not None and not peer.receipts_only:
+            text = f"{peer.name} is suspended, so this would let it do more. Two operators can resume it for receipts"
+            raise ApiError("bad_request_params", f"{text} only (`receipts_only`)")
+        _refuse_holder(peer)
+        end_grants(peer, actor=actor)
+        peer.suspended_at, peer.suspended_by, peer.receipts_only = timezone.now(), actor, True
+        peer.save(update_fields=_SUSPENSION)
         peer_barred.send(sender=Peer, peer=peer)
-        parties = (peer.parties.all() | peer.former_parties.all()).values_list("party", flat=True)
-        ask_again_about(parties, KeyShare.objects.all())  # one may be restored under another name
-        keep_card(peer)
-        peer.delete()
-        audit.record(action="peer.removed", actor=actor, subject=peer.actor, data={"card": peer.card})
+        audit.record(action="peer.limited", actor=actor, subject=peer.actor, data={"reason": reason})
+
+
+def _refuse_holder(peer: Peer) -> None:
+    if (keys := keys_held_by(parties_of(peer))).count:
+        raise ApiError("bad_request_params", f"{peer.name} still has {keys.text}: {keys.names}. {keys.advice[:-1]}")
+
+
+def end_grants(peer: Peer, *, actor: str) -> None:
+    """End the standing approvals that name a locked peer, and take it out of the `callers` of all policies."""
+    for standing_id in standing_approvals_with(peer).order_by("id").values_list("id", flat=True):
+        with suppress(ApiError):  # another operator has just ended it
+            standing_end(standing_id=standing_id, actor=actor)
+    remove_caller(name=peer.name, actor=actor)
+
+
+@transaction.atomic
+def peer_resume(*, name: str, actor: str, reason: str = "", receipts_only: bool = False) -> Decision | None:
+    """End a peer's suspension, or propose that. Return the decision if it still waits for a second operator, else None.
+
+    With `receipts_only`, the peer ends up as after `peer_limit`. Raise `already_voted` if there is nothing to change.
+    """
+    subject, kind = get_peer(name, lock=True).actor, ResumeReceipts if receipts_only else ResumePeer
+    decision = audit.decide(kind=kind.name, subject=subject, answer=OperatorAnswer(actor, reason))
+    return decision if decision.state == Decision.State.PROPOSED else None
 
 
 class ResumePeer(DecisionKind):
@@ -84,7 +102,8 @@ class ResumePeer(DecisionKind):
             raise ApiError("not_found", f"the peer's name is {peer.name}: resume it on its page")
         if peer.suspended_at is None:
             raise ApiError("already_voted", "this peer is not suspended, so there is nothing to resume")
-        suspension = Event.objects.filter(subject=peer.actor, action="peer.suspended").order_by("-seq").first()
+        events = Event.objects.filter(subject=peer.actor, action__in=("peer.suspended", "peer.limited"))
+        suspension = events.order_by("-seq").first()
         return Question(
             {
                 "peer": peer.name,
@@ -99,7 +118,35 @@ class ResumePeer(DecisionKind):
     def carry_out(self, decision: Decision) -> None:
         with recorded_last():
             peer = get_peer(decision.statement["peer"], lock=True)
-            peer.suspended_at, peer.suspended_by = None, ""
-            peer.save(update_fields=["suspended_at", "suspended_by"])
+            peer.suspended_at, peer.suspended_by, peer.receipts_only = None, "", False
+            peer.save(update_fields=_SUSPENSION)
             peer_admitted.send(sender=Peer, peer=peer)
             audit.record(action="peer.resumed", actor=decision.decided_by or "", subject=peer.actor, data={})
+
+
+class ResumeReceipts(ResumePeer):
+    """The decision to exchange receipts again with a suspended peer that has left every key."""
+
+    name = "resume_receipts"
+    title = "Exchange receipts again"
+    meaning = (
+        "The peer can then learn of reshares that it has missed, and prove that it has erased its old shares. It can't "
+        "ask for anything, and its permissions and standing approvals end."
+    )
+    done = "The peer is limited to receipts."
+
+    def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
+        question, peer = super().question(subject, arguments), get_peer(subject.removeprefix(SUBJECT))
+        if peer.receipts_only:
+            raise ApiError("already_voted", "this peer is already limited to receipts")
+        _refuse_holder(peer)
+        return question
+
+    def carry_out(self, decision: Decision) -> None:
+        with recorded_last():
+            peer, actor = get_peer(decision.statement["peer"], lock=True), decision.decided_by or ""
+            end_grants(peer, actor=actor)
+            peer.receipts_only = True
+            peer.save(update_fields=["receipts_only"])
+            peer_admitted.send(sender=Peer, peer=peer)
+            audit.record(action="peer.limited", actor=actor, subject=peer.actor, data={"reason": decision.reason})

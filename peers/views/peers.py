@@ -13,23 +13,34 @@ from keys.validation.requests import valid
 from keys.views.authentication import principal_in
 from keys.views.base import ApiView, OperatorDecision
 from peers.cards import own_card, read_card
-from peers.models import Peer
-from peers.selectors import all_peers, former_cards, get_peer
+from peers.models import Activity, Peer
+from peers.remaining import Company, remaining_of
+from peers.selectors import all_peers, former_cards, get_company, get_peer
 from peers.services.accepting import peer_accept
-from peers.services.suspending import peer_remove, peer_resume, peer_suspend
-from peers.views.serializers import AcceptPeerSerializer, CardAnswer, FormerCardAnswer, PeerAnswer, PeerListAnswer
+from peers.services.removing import peer_remove, relay_revoked
+from peers.services.suspending import peer_limit, peer_resume, peer_suspend
+from peers.views.serializers import (
+    AcceptPeerSerializer,
+    CardAnswer,
+    FormerCardAnswer,
+    PeerAnswer,
+    PeerDetailAnswer,
+    PeerListAnswer,
+    RemovePeerSerializer,
+    ResumePeerSerializer,
+)
 from vertex.errors import ApiError
 from vertex.openapi import Empty, Waiting, refuses
 
 
-def _shown(peer: Peer) -> dict[str, Any]:
-    card, activity = read_card(peer.card), peer.activity
+def _shown(peer: Company) -> dict[str, Any]:
+    card, activity = read_card(peer.card), peer.activity if isinstance(peer, Peer) else Activity()
     return {
         "name": peer.name,
         "vertex_name": card.name,
         "digits": card.digits,
         "card": card.text,
-        "state": "active" if peer.suspended_at is None else "suspended",
+        "state": peer.state,
         "created_at": peer.created_at,
         "last_contact": activity.last_contact,
         "invited": {
@@ -101,16 +112,24 @@ class PeerView(ReadByAll):
     """GET, DELETE /peers/{name}"""
 
     @refuses("not_found")
-    @extend_schema(responses=PeerAnswer)
+    @extend_schema(responses=PeerDetailAnswer)
     def get(self, request: Request, name: str) -> Response:
-        """Get a peer. API users may call this too."""
-        return Response(_shown(get_peer(name)))
+        """Get a peer, and what it can still do.
+
+        API users may call this too. A removed peer has a name such as `c (removed)`.
+        """
+        company = get_company(name)
+        return Response(_shown(company) | {"remaining": remaining_of(company).to_data(principal_in(request).user)})
 
     @refuses("not_found")
-    @extend_schema(responses={200: Empty})
+    @extend_schema(parameters=[RemovePeerSerializer], responses={200: Empty})
     def delete(self, request: Request, name: str) -> Response:
-        """Remove a peer, also from the `callers` of all policies. Its open requests end. Keys stay as they are."""
-        peer_remove(name=name, actor=principal_in(request).actor)
+        """Remove a peer. Its open requests, `callers` permissions and standing approvals end.
+
+        If it still holds keys, the call fails and names them, unless you send `despite_keys=true`.
+        """
+        despite_keys = valid(RemovePeerSerializer, request.query_params.dict()).get("despite_keys") == "true"
+        peer_remove(name=name, actor=principal_in(request).actor, despite_keys=despite_keys)
         return Response({})
 
 
@@ -128,12 +147,40 @@ class Suspend(OperatorDecision):
         return _changed(name, None)
 
 
+class Limit(OperatorDecision):
+    """POST /peers/{name}/limit"""
+
+    @refuses("not_found")
+    @extend_schema(request=ReasonSerializer, responses={200: PeerAnswer})
+    def post(self, request: Request, name: str) -> Response:
+        """Limit a peer to exchanging receipts.
+
+        It must have left every key. Its open requests, `callers` permissions and standing approvals end.
+        """
+        peer_limit(name=name, actor=principal_in(request).actor, **valid(ReasonSerializer, request.data))
+        return _changed(name, None)
+
+
+class RelayRevoked(OperatorDecision):
+    """POST /peers/{name}/relay-revoked"""
+
+    @refuses("not_found")
+    @extend_schema(request=ReasonSerializer, responses={200: PeerAnswer})
+    def post(self, request: Request, name: str) -> Response:
+        """Record that a company's relay access has ended.
+
+        This revokes nothing. Call it once the relays' operators have deleted the company's API keys.
+        """
+        relay_revoked(name=name, actor=principal_in(request).actor, **valid(ReasonSerializer, request.data))
+        return Response(_shown(get_company(name)))
+
+
 class Resume(OperatorDecision):
     """POST /peers/{name}/resume"""
 
     @refuses("not_found", "already_voted", "policy_validation_failed")
-    @extend_schema(request=ReasonSerializer, responses={200: PeerAnswer, 202: Waiting()})
+    @extend_schema(request=ResumePeerSerializer, responses={200: PeerAnswer, 202: Waiting()})
     def post(self, request: Request, name: str) -> Response:
-        """Resume a suspended peer."""
-        fields = valid(ReasonSerializer, request.data)
+        """Resume a suspended or limited peer."""
+        fields = valid(ResumePeerSerializer, request.data)
         return _changed(name, peer_resume(name=name, actor=principal_in(request).actor, **fields))

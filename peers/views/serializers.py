@@ -5,11 +5,12 @@ from typing import Any
 from rest_framework import serializers
 
 from keys.serializers.decisions import ReasonSerializer
-from keys.validation.fields import StrictBooleanField, StrictCharField
-from keys.validation.unknown_fields import UnsupportedField
+from keys.validation.fields import StrictBooleanField, StrictCharField, StrictChoiceField
+from keys.validation.unknown_fields import RequestSerializer, UnsupportedField
+from peers.remaining import LISTED, Kind
 from vertex.openapi import with_values
 
-STATES = ("active", "suspended")
+STATES = ("active", "suspended", "receipts_only", "removed")
 _OF_POLICY = UnsupportedField(
     "This field belongs to a policy. Accept the card, list the peer in `callers` when you call create-policy, and "
     "attach that policy.",
@@ -30,6 +31,24 @@ class AcceptPeerSerializer(ReasonSerializer):
     )
     replace = StrictBooleanField(
         required=False, default=False, help_text="Replace the card of the peer with this name, which keeps its grants."
+    )
+
+
+class ResumePeerSerializer(ReasonSerializer):
+    receipts_only = StrictBooleanField(
+        required=False, default=False, help_text="Only exchange receipts again, as after `POST /peers/{name}/limit`."
+    )
+
+
+class RemovePeerSerializer(RequestSerializer):
+    despite_keys = StrictChoiceField(
+        choices=["true", "false"],
+        required=False,
+        help_text=with_values(
+            "What to do if the peer still holds keys.",
+            true="Remove it nevertheless. It keeps its shares, but can no longer sign with this vertex.",
+            false="Refuse, and name the keys. This is the default.",
+        ),
     )
 
 
@@ -61,6 +80,8 @@ class PeerAnswer(serializers.Serializer[Any]):
             "State of the peer.",
             active="This vertex works with it.",
             suspended="This vertex neither serves nor invites it until operators resume it.",
+            receipts_only="Like `suspended`, but both still exchange receipts about old shares.",
+            removed="It is no longer a peer, and its counts are reset. Only `GET /peers/{name}` returns it.",
         ),
     )
     created_at = serializers.DateTimeField(help_text="When the card was accepted.")
@@ -76,6 +97,47 @@ class PeerAnswer(serializers.Serializer[Any]):
     leaves_unfinished = serializers.BooleanField(
         help_text="Whether the peer repeatedly starts signatures here without finishing them."
     )
+
+
+class RemainingEntryAnswer(serializers.Serializer[Any]):
+    id = serializers.UUIDField(help_text="ID of the policy, approval or request, or of this vertex's share of the key.")
+    name = serializers.CharField(help_text="Its name.")
+
+
+class RemainingItemAnswer(serializers.Serializer[Any]):
+    kind = serializers.ChoiceField(
+        choices=[kind.value for kind in Kind],
+        help_text=with_values(
+            "What the company still has.",
+            keys="Current or pending shares of any user's keys.",
+            open_requests="Open requests that it has made or takes part in.",
+            callers="Policies that list it in `callers`.",
+            standing_approvals="Standing approvals under which it asks for keys, or gets shares of them.",
+            connection="It is an active peer, so it can make requests and get shares of new keys.",
+            unerased="Ledger entries whose erasure is awaited, and backups of its current shares.",
+            relay="No operator has recorded that its relay access is revoked, or it has written since.",
+            kits="Recovery kits in which it owns a custodian.",
+            refused="Ledger entries that it refuses to erase.",
+            lost="Ledger entries that are recorded as lost.",
+            stolen="Its shares that are recorded as stolen.",
+        ),
+    )
+    count = serializers.IntegerField(help_text="How many there are.")
+    text = serializers.CharField(help_text="The item in words, for people.")
+    advice = serializers.CharField(help_text="The step that ends it, for people.")
+    entries = RemainingEntryAnswer(many=True, help_text=f"Up to {LISTED} of them. API users see only their own keys.")
+
+
+class RemainingAnswer(serializers.Serializer[Any]):
+    summary = serializers.CharField(help_text="The whole list in one sentence, for people.")
+    is_final = serializers.BooleanField(
+        help_text="Whether operators have no step left, because only `kits`, `refused`, `lost` or `stolen` remain."
+    )
+    items = RemainingItemAnswer(many=True, help_text="What remains, by kind. It is empty if nothing does.")
+
+
+class PeerDetailAnswer(PeerAnswer):
+    remaining = RemainingAnswer(help_text="What the company can still do at this vertex.")
 
 
 class FormerCardAnswer(serializers.Serializer[Any]):

@@ -89,8 +89,8 @@ def absences_of(row: Reshare) -> Absences:
 
 
 def _parties_with_letters(row: Reshare) -> set[bytes]:
-    """Return the attempt's parties on this vertex, and on peers that are not suspended."""
-    holders, suspended = peer_names.holders_of([*row.old_parties, *row.new_parties]), peer_names.suspended_peers()
+    """Return the attempt's parties on this vertex, and on peers that get letters."""
+    holders, suspended = peer_names.holders_of([*row.old_parties, *row.new_parties]), peer_names.unreachable_peers()
     return {bytes.fromhex(party) for party, name in holders.items() if name not in suspended}
 
 

@@ -32,7 +32,7 @@ _IS_OWN_COPY = Exists(PartyIdentity.objects.filter(public=OuterRef("party"))) & 
 IS_HERE = Exists(KeyShare.objects.filter(identity__public=OuterRef("party"), gid=OuterRef("gid"), erased_at=None))
 _UNKNOWN = (
     "no verified holder has this name. Check the spelling. If the name was only reported by another vertex, use the "
-    "party's keygen ID instead, or go to the key's page in the console"
+    "party's keygen ID instead, or go to the key's page in the console. A removed peer has a name like \"c (removed)\""
 )
 
 

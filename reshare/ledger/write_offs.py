@@ -6,6 +6,8 @@ the holder is without its share, so neither changes its status in a reshare or p
 A subject is the id of one holding, or `holder:` with a vertex's name or a party's keygen id.
 """
 
+from contextlib import nullcontext, suppress
+
 from django.db.models import Exists, OuterRef, Q, QuerySet
 from django.db.models.functions import Now
 
@@ -15,10 +17,12 @@ from audit.holdings import awaited, standing
 from audit.losses import SHARES
 from audit.models import Decision, Holding
 from keys.models import PartyIdentity
+from keys.names import parties_called
 from keys.shares.holdings import Generation
 from keys.shares.thefts import record_theft
 from reshare.ledger.decisions import AT_ONCE, HOLDER, HoldingDecision, first_holdings
 from reshare.ledger.losses import IS_HERE, parties_of, present_shares, wake_attempts
+from vertex.errors import ApiError
 
 
 class ShareStolen(HoldingDecision):
@@ -83,9 +87,12 @@ class ErasureRefused(HoldingDecision):
         return self.candidates().exclude(kind__in=WHOLE_KEY)
 
     def holdings(self, subject: str, *, lock: bool) -> list[Holding]:
+        """For a holder, include the parties that only bear its name, so that a joining vertex needs one decision."""
         if not subject.startswith(HOLDER):
             return super().holdings(subject, lock=lock)
-        parties = parties_of(subject.removeprefix(HOLDER))
+        parties = parties_called(name := subject.removeprefix(HOLDER))
+        with suppress(ApiError) if parties else nullcontext():
+            parties.update(parties_of(name))
         return first_holdings(self.of_holders().filter(party__in=list(parties)), lock=lock)
 
     def apply(self, rows: list[Holding], decision: Decision) -> None:

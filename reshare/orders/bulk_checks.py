@@ -7,6 +7,7 @@ from uuid import UUID
 import msgspec
 
 from audit.models import Deletion
+from audit.names import is_removed
 from audit.peer_names import keygen_ids_in
 from audit.statement import DeletionStatement
 from keys.names import verified_names
@@ -59,7 +60,8 @@ class Check(NamedTuple):
 def check(deletions: Sequence[Deletion]) -> dict[UUID, Check]:
     """Check these deletions, and return the results by id."""
     statements = {deletion.id: DeletionStatement.parse(deletion.statement) for deletion in deletions}
-    names = verified_names({party for each in statements.values() for party in (*each.old.parties, *each.new.parties)})
+    known = verified_names({party for each in statements.values() for party in (*each.old.parties, *each.new.parties)})
+    names = {party: name for party, name in known.items() if not is_removed(name)}
     reshares = with_shares(Reshare.objects.filter(rid__in=[bytes.fromhex(each.attempt) for each in deletions]))
     rows = {(row.attempt, row.old_share_id): row for row in reshares.select_related("moved__move")}
     shares = queries.shares_with_owner_and_exports(each.key_id for each in deletions if each.key_id is not None)

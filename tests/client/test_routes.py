@@ -324,6 +324,8 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
     "prepare_renewal": (Vertex.prepare_renewal(), "POST /renewal", {}),
     "switch_card": (Vertex.switch_card(was_stolen=False), "POST /renewal/switch", {"was_stolen": False}),
     "continue_renewal": (Vertex.continue_renewal(), "POST /renewal/continue", {}),
+    "limit_peer": (Vertex.limit_peer("I"), "POST /peers/I/limit", {}),
+    "record_relay_revoked": (Vertex.record_relay_revoked("I"), "POST /peers/I/relay-revoked", {}),
     "remove_peer": (Vertex.remove_peer("I"), "DELETE /peers/I", None),
     "ledger": (Vertex.ledger(), "GET /ledger", None),
     "key_ledger": (Vertex.key_ledger("K"), "GET /keys/K/ledger", None),

@@ -234,6 +234,11 @@ def _peers(key: KeyShare) -> Decision:
     return asked("peers", "bank,fund", cards={name: new_keys().card(name) for name in ("bank", "fund")})
 
 
+def _resume_receipts(key: KeyShare) -> Decision:
+    Peer.objects.filter(id=new_peer("omega").id).update(suspended_at=timezone.now(), suspended_by=OPERATOR)
+    return asked("resume_receipts", "peer:omega")
+
+
 def _resume_peer(key: KeyShare) -> Decision:
     Peer.objects.filter(name="beta").update(suspended_at=timezone.now() - timedelta(hours=1), suspended_by="admin")
     return asked("resume_peer", "peer:beta")
@@ -294,4 +299,5 @@ MAKERS: dict[str, Callable[[KeyShare], Decision]] = {
     "peers": _peers,
     "resume_peer": _resume_peer,
     "renewal": _renewal,
+    "resume_receipts": _resume_receipts,
 }

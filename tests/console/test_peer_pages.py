@@ -177,7 +177,8 @@ def test_page_of_a_peer_shows_its_counts_policies_keys_and_events(settings: Any,
     client = client_of("viewer")
     text = visible(client.get(page_of(peer)))
     assert "This vertex 1 2 3 The peer 4 5 6 Messages that this vertex refused Forged 8 Too old 7" in text
-    assert "Policies that let it ask Payments signs anything Keys in which it is a holder Treasury" in text
+    assert "Policies that let it ask Payments signs anything Its card" in text
+    assert "Shares of 3 keys Treasury" in text
     assert f"Fingerprint {read_card(peer.card).digits}" in text
     assert "operator suspended the peer beta" in text
     assert "Treasury" not in visible(client.get(page_of(new_peer("gamma"))))
@@ -199,7 +200,7 @@ def test_page_of_a_peer_marks_policies_without_effect(
     policy.rules.set([rule(kind)] if kind else [])
     ApiUser.objects.create(name="shop", default_policy=policy if attached else None)
     text = visible(client_of("viewer").get(page_of(new_peer("beta"))))
-    assert text.partition("let it ask Payments")[2].partition("Keys in which")[0].strip() == shown
+    assert text.partition("let it ask Payments")[2].partition("Its card")[0].strip() == shown
     assert "let it ask Payments" in text
 
 
@@ -220,9 +221,9 @@ def test_removal_needs_the_typed_name() -> None:
     peer, client = new_peer("beta"), client_of("operator")
     answer = client.post(page_of(peer), {"change": "remove", "name": "gamma"}, follow=True)
     assert "Nothing was removed" in visible(answer, "body")
-    assert client.post(page_of(peer), {"change": "remove", "name": " Beta "})["Location"] == LIST
+    assert client.post(page_of(peer), {"change": "remove", "name": " Beta "})["Location"] == page_of(peer)
     assert not Peer.objects.exists()
-    assert client.get(page_of(peer)).status_code == 404
+    assert "Removed peer beta (removed)" in visible(client.get(page_of(peer)))
 
 
 def test_viewer_sees_no_form_and_changes_nothing() -> None:
@@ -231,8 +232,11 @@ def test_viewer_sees_no_form_and_changes_nothing() -> None:
     assert "Go to the decision" not in visible(client.get(LIST))
     assert "Suspend" not in visible(client.get(page_of(peer)))
     forms = [(LIST, {"name": "gamma", "card": new_keys().card("gamma")})]
-    forms += [(page_of(peer), {"change": change, "name": "beta"}) for change in ("suspend", "remove")]
-    assert [client.post(url, form).status_code for url, form in forms] == [403] * 3
+    forms += [
+        (page_of(peer), {"change": change, "name": "beta"})
+        for change in ("suspend", "remove", "limit", "relay_revoked")
+    ]
+    assert [client.post(url, form).status_code for url, form in forms] == [403] * 5
     assert (Peer.objects.get().suspended_at, Decision.objects.exists()) == (None, False)
 
 

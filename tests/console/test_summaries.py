@@ -167,6 +167,7 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
     "peer": (f"{OPERATOR} accept bank as a new peer.", "valid", ["Fingerprint", "It calls itself A Bank"]),
     "peers": (f"{OPERATOR} accept bank and fund as new peers.", "valid", ["Fingerprint of fund"]),
     "renewal": (f"{OPERATOR} switch this vertex to its new card.", "destroyed", ["New fingerprint", "stolen"]),
+    "resume_receipts": (f"{OPERATOR} exchange receipts again with the suspended peer omega.", "end", ["Fingerprint"]),
     "resume_peer": (f"{OPERATOR} resume the suspended peer beta.", "valid", ["Fingerprint"]),
 }
 

@@ -9,7 +9,7 @@ ORDER = """
     account wallets_payment keys_node keys_renewal keys_inbox peers_owncard peers_plan reshare_move reshare_bulkdeletion
     keys_partyidentity keys_keyshare keys_apikey peers_peer peers_standingapproval keys_apiuser keys_policy keys_rule
     keys_countedrequest keys_rulecount keys_pairstate keys_receipt keys_peerhead audit_deletion
-    keys_protocolsession reshare_reshare reshare_movedkey peers_plannedkey audit_holding
+    keys_protocolsession reshare_reshare reshare_movedkey peers_plannedkey peers_removedpeer audit_holding
     reshare_proofchallenge reshare_sharereport reshare_responsecount
     audit_kitdrill audit_kit requests_of_key peers_signingrequest keys_lostperiod keys_finishedcatchup keys_stop
     keys_namedaddress keys_backupapproval keys_acceptedrisk audit_decision peers_awaiteddecision reshare_sharingorder
@@ -38,6 +38,7 @@ PARENTS = {
     "keys_sessionmessage": {"keys_protocolsession"},
     "peers_formercard": {"peers_peer"},
     "peers_peerparty": {"peers_peer"},
+    "peers_removedparty": {"peers_peer"},
     "peers_plannedkey": {"peers_plan"},
     "peers_signingrequest": {"requests_of_key"},
     "peers_standingapproval": {"peers_peer"},

@@ -129,10 +129,14 @@ FACTS = {
     ),
     "the stop": Fact(deletes("keys_stop"), "keys.safeguards.stopping:StartDecision.carry_out", "Decision"),
     "a peer's suspension": Fact(
-        sets("peers_peer", "suspended_at"),
+        sets("peers_peer", "suspended_at|receipts_only"),
         "peers.services.suspending:ResumePeer.carry_out",
         "Decision",
-        {"peers.services.suspending:peer_suspend": "it only suspends"},
+        {
+            "peers.services.suspending:peer_suspend": "it only suspends",
+            "peers.services.suspending:peer_limit": "it refuses a peer that is fully suspended",
+            "peers.services.suspending:ResumeReceipts.carry_out": "it is a decision too",
+        },
     ),
     "a key's kits": Fact(
         r"^(?=.*\b(FROM|JOIN) audit_kit\b)(?=.*(\bcertificate\b|SELECT \*))",

@@ -17,7 +17,8 @@ from peers.renewal.orders import renewal_prepare
 from peers.renewal.steps import renewal_task
 from peers.renewal.switching import prepare_and_switch
 from peers.services.accepting import peer_accept
-from peers.services.suspending import peer_remove, peer_resume, peer_suspend
+from peers.services.removing import peer_remove, relay_revoked
+from peers.services.suspending import peer_limit, peer_resume, peer_suspend
 from peers.signing.cancelling import operation_cancel
 from peers.signing.unfinished import count_unsigned
 from tests.peers.made import new_keys, new_own_card, new_peer
@@ -71,6 +72,8 @@ PEER_CHANGES: dict[str, Callable[[], Act]] = {
     "peer.accepted": lambda: _by_one(peer_accept, card=new_keys().card("beta"), replace=True),
     "peer.suspended": lambda: _by_one(peer_suspend),
     "peer.resumed": lambda: _by_one(peer_resume),
+    "peer.limited": lambda: _by_one(peer_limit),
+    "peer.relay_revoked": lambda: _by_one(relay_revoked),
     "peer.removed": lambda: _by_one(peer_remove),
     "renewal.prepared": _renewal_prepared,
     "node.renewed": _renewed,

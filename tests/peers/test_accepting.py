@@ -20,7 +20,8 @@ from peers.cards import own_card, read_card
 from peers.models import Activity, Peer, PeerParty
 from peers.own_keys import OwnKeys
 from peers.services.accepting import peer_accept, peer_request
-from peers.services.suspending import peer_remove, peer_resume, peer_suspend
+from peers.services.removing import peer_remove
+from peers.services.suspending import peer_resume, peer_suspend
 from peers.signals import peer_admitted, peer_barred
 from tests.audit.logged import as_owner
 from tests.peers.made import new_keys, new_own_card, new_peer

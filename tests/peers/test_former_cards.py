@@ -11,7 +11,7 @@ from django.urls import reverse
 from peers.cards import read_card
 from peers.models import FormerCard, Peer
 from peers.services.accepting import peer_accept
-from peers.services.suspending import peer_remove
+from peers.services.removing import peer_remove
 from tests.audit.console import client_of, operators
 from tests.peers.made import new_keys, new_own_card
 

@@ -10,7 +10,7 @@ from keys.models import PartyIdentity
 from peers.models import Peer
 from peers.parties import exchange, queries, statements
 from peers.services.accepting import peer_accept
-from peers.services.suspending import peer_remove
+from peers.services.removing import peer_remove
 from tests.peers.made import new_keys
 from tests.peers.plans.scene import scene
 
@@ -44,7 +44,7 @@ def test_party_of_a_removed_peer_can_be_restored_under_another_name(scene, was_r
     party = scene.key().parties["b"]
     if was_replaced:
         peer_accept(name="b", card=new_keys().card("b"), replace=True, actor="admin")
-    peer_remove(name="b", actor="admin")
+    peer_remove(name="b", actor="admin", despite_keys=True)
     assert claim("e", party) == (True, "e")
 
 

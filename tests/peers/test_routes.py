@@ -2,6 +2,7 @@
 
 from io import StringIO
 from typing import Any
+from unittest.mock import ANY
 
 import pytest
 from django.core.management import CommandError, call_command
@@ -53,7 +54,7 @@ def test_admin_token_manages_a_peer_in_single_calls(admin: Api) -> None:
         "letters_refused": {},
         "leaves_unfinished": False,
     }
-    assert admin.call("GET /peers/bETA").json() == made
+    assert admin.call("GET /peers/bETA").json() == made | {"remaining": ANY}
     assert admin.call("POST /peers/beta/suspend").json() == made | {"state": "suspended"}
     assert admin.call("POST /peers/beta/resume").json() == made
     assert error_of(admin.call("POST /peers/beta/resume")) == (400, "already_voted")
@@ -119,7 +120,14 @@ def test_one_operator_only_proposes_to_accept_or_resume(new_operator: Any, admin
 
 
 READS = ["GET /card", "GET /peers", "GET /peers/beta"]
-CHANGES = ["POST /peers", "POST /peers/beta/suspend", "POST /peers/beta/resume", "DELETE /peers/beta"]
+CHANGES = [
+    "POST /peers",
+    "POST /peers/beta/suspend",
+    "POST /peers/beta/resume",
+    "POST /peers/beta/limit",
+    "POST /peers/beta/relay-revoked",
+    "DELETE /peers/beta",
+]
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,7 @@ from peers.letters.kinds import Parties, Stated, WhichParties
 from peers.letters.opening import ReceivedLetter
 from peers.models import Activity, CallersChange, PeerParty
 from peers.parties import exchange, queries, statements
-from peers.services.suspending import peer_remove
+from peers.services.removing import peer_remove
 from tests.peers.plans.callers import granting
 from tests.peers.plans.scene import scene
 
@@ -66,7 +66,7 @@ def test_peer_that_claims_a_party_without_a_name_is_asked_again(scene, holder, k
 
 def test_parties_of_a_removed_peer_are_asked_for_again(scene):
     with_b, _ = scene.key("abc"), scene.key("acd")
-    peer_remove(name="b", actor="admin")
+    peer_remove(name="b", actor="admin", despite_keys=True)
     assert [each.share_id for each in CallersChange.objects.all()] == [with_b.share.id]
 
 

@@ -275,6 +275,8 @@ def peer_changes(site: Site) -> None:
     site.acts_once("peers stolen b --at a", "holding.stolen", check=DECISIONS)
     assert site.lose("peers suspend c --at a").stdout.startswith("c is suspended")
     site.acts_once("peers resume c --at a", "peer.resumed", check=DECISIONS)
+    assert site.lose("peers limit c --at a").stdout.startswith("c is receipts_only")
+    assert site.lose("peers relay-revoked c --at a").exit_code == 0
     site.acts_once("peers remove c --at a --yes", "peer.removed")
     site.acts_once(f"peers accept c {site.quorum.vertices['c'].card().card} --at a", "peer.accepted", check=DECISIONS)
 
@@ -302,7 +304,10 @@ SCENARIOS: dict[Callable[[Site], None], Sequence[str]] = {
     backups: ["backup save", "backup restore", "backup agree"],
     users: ["users create"],
     refusals: ["peers refuses"],
-    peer_changes: [f"peers {verb}" for verb in ("lost", "found", "stolen", "suspend", "resume", "remove", "accept")],
+    peer_changes: [
+        f"peers {verb}"
+        for verb in ("lost", "found", "stolen", "suspend", "resume", "limit", "relay-revoked", "remove", "accept")
+    ],
     renewal: ["renewal prepare", "renewal switch", "renewal continue"],  # last, because its moves stay open
 }
 

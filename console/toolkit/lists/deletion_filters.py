@@ -9,9 +9,9 @@ from django.db.models import CharField, Exists, Func, OuterRef, Q, QuerySet
 from django.http import HttpRequest
 
 from audit.models import Deletion, Holding
-from audit.searching import whole_pattern
 from console.toolkit.lists.admins import BadList
-from peers.models import Peer, PeerParty
+from peers.models import Peer
+from peers.selectors import find_company, removed_peers
 from reshare.engine.alarms import Alarm
 from reshare.models import Reshare
 from reshare.possession.status import Loss
@@ -56,11 +56,11 @@ def reasons_of(rows: Iterable[Deletion]) -> dict[Any, str]:
 
 
 def held_by(company: str) -> Q | None:
-    """Return the condition for the old shares of this vertex or of a peer. Return None if neither has the name."""
+    """Return the condition for the old shares of this vertex, a peer or a removed one. None if none has the name."""
     if company.casefold() == settings.VERTEX_NAME.casefold():
         return Q(own=True)
-    peer = Peer.objects.filter(name__regex=whole_pattern(company[:100])).first()
-    return Q(own=False, party__in=PeerParty.objects.filter(peer=peer).values("party")) if peer else None
+    peer = find_company(company)
+    return Q(own=False, party__in=peer.parties.values("party")) if peer else None
 
 
 class CompanyFilter(admin.SimpleListFilter):
@@ -69,7 +69,8 @@ class CompanyFilter(admin.SimpleListFilter):
     title, parameter_name = "company", "company"
 
     def lookups(self, request: HttpRequest, model_admin: Any) -> Iterable[tuple[str, str]]:
-        peers = Peer.objects.order_by("name").values_list("name", "name")
+        present = Peer.objects.order_by("name").values_list("name", "name")
+        peers = [*present, *removed_peers().values_list("name", "name")]
         return [(settings.VERTEX_NAME, f"{settings.VERTEX_NAME} (this vertex)"), *peers]
 
     def queryset(self, request: HttpRequest, queryset: QuerySet[Deletion]) -> QuerySet[Deletion]:

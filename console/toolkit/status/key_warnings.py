@@ -7,9 +7,11 @@ from django.urls import reverse
 from django.utils.html import format_html
 
 from audit.holdings import disputed
+from audit.names import RemovedName
 from audit.risks import Risk, caution, danger, note
 from console.toolkit.status.trouble import Trouble
-from console.toolkit.wording.labels import bold, counted
+from console.toolkit.wording.labels import bold, counted, joined
+from console.toolkit.wording.parties import vertex_labels
 from keys.models import KeyShare, Stop
 from peers.alarms import UNFINISHED
 from peers.models import Peer, PlannedKey
@@ -60,6 +62,18 @@ def operating_warnings(share: KeyShare, holders: Collection[str]) -> Iterator[Ri
         yield caution(
             f"Stuck: {counted(len(stuck), 'payment')}.", link(reverse("unmined_payments"), "Speed up or cancel")
         )
+
+
+def removed_holders(share: KeyShare, names: Collection[str]) -> Iterator[Risk]:
+    """Yield the warning about the holders of a key in use that are peers no more. `names` has each party's."""
+    if not (removed := [name for name in names if isinstance(name, RemovedName)]):
+        return
+    text = format_html("This vertex can't reach {}, which still holds a share.", joined(vertex_labels(removed)))
+    if len(names) - len(removed) < (share.threshold or 0):
+        advice = "Accept its card again, or sign and reshare in rooms."
+        yield danger(format_html("{} Too few other holders are left to sign.", text), advice)
+    else:
+        yield danger(text, "Change the quorum, and mark that holder as absent.")
 
 
 def _refusal_until_upgrade(share: KeyShare) -> str:

@@ -114,6 +114,8 @@ SENTENCES: dict[str, str] = {
     "peer.accepted": "{actor} accepted the card of the peer {subject}, with the fingerprint {digits}",
     "peer.unfinished": "The peer {subject} started several signatures here and did not finish them",
     "peer.removed": "{actor} removed the peer {subject}",
+    "peer.limited": "{actor} limited the peer {subject} to exchanging receipts",
+    "peer.relay_revoked": "{actor} stated that {subject} has no access to this vertex's relays",
     "peer.resumed": "{actor} resumed the peer {subject}",
     "peer.suspended": "{actor} suspended the peer {subject}",
     "plan.asked": "{actor} made a request to all vertices: {subject}",

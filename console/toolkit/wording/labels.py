@@ -9,7 +9,7 @@ from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 from vertex_input.characters import escaped
 
-from audit.names import ReportedName, TypedName
+from audit.names import RemovedName, ReportedName, TypedName
 
 Text = SafeString | str  # HTML, or plain text that templates escape
 Fact = tuple[Text, Text]  # a label and a value
@@ -158,14 +158,17 @@ def name_and_id(value: str, names: Mapping[str, str]) -> SafeString:
 def plain_name(value: str, names: Mapping[str, str]) -> str:
     """Return the name for an id as plain text, or the id if it has no name."""
     name = names.get(value, value)
-    return f"{name} ({_source(name)})" if isinstance(name, TypedName) else name
+    return f"{name} ({source})" if (source := _source(name)) else name
 
 
 def _remark(name: str) -> SafeString | str:
-    return format_html(' <small class="vx-soft">({})</small>', _source(name)) if isinstance(name, TypedName) else ""
+    return format_html(' <small class="vx-soft">({})</small>', source) if (source := _source(name)) else ""
 
 
-def _source(name: TypedName) -> str:
+def _source(name: str) -> str:
+    """Return who has given a name that was never verified, or empty text."""
+    if isinstance(name, RemovedName) or not isinstance(name, TypedName):
+        return ""
     return f"as {name.reporter} reports" if isinstance(name, ReportedName) else _TYPED
 
 

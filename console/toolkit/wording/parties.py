@@ -7,7 +7,7 @@ from django.conf import settings
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
-from audit.names import ReportedName, TypedName
+from audit.names import RemovedName, ReportedName, TypedName
 from console.toolkit.wording.labels import STRANGER_MARK, Change, Fact, Text, bold, joined, whole
 from keys.names import party_digits, unverified_label
 from mpc.identity import encode_keygen_id
@@ -47,6 +47,8 @@ def vertex_label(name: str | None, number: int = 1) -> SafeString:
     times = f" with {number} shares" if number > 1 else ""
     if isinstance(name, Unnamed):
         return _marked(unverified_label(name))
+    if isinstance(name, RemovedName):
+        return format_html("{}{}", _marked(name), times)
     if isinstance(name, ReportedName):
         return format_html("{}{}", _marked(f"{name} (as {name.reporter} reports)"), times)
     if isinstance(name, TypedName):

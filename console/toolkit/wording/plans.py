@@ -12,6 +12,7 @@ from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import Text, badge, counted, joined, quoted
 from console.toolkit.wording.parties import change_text, quorum_text, vertex_label, vertex_labels
 from keys.models import Scheme
+from peers.former_names import with_removed_names
 from peers.plans import facts
 from peers.plans.causes import UNCERTAIN
 from peers.plans.content import PlanContent
@@ -144,6 +145,7 @@ def kit_text(titles: Sequence[str], threshold: int, custodians: int) -> SafeStri
 
 def heading_of(state: PlanState) -> SafeString:
     """Return the sentence about what a plan changes."""
+    state = with_removed_names(state)
     about, keys = with_reported_names(facts.quorums_of(state), state.content), state.content.keys
     titles = facts.titles_of(state.content)
     if state.plan.kind == "move":

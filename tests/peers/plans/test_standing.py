@@ -15,7 +15,7 @@ from peers.models import Peer, Plan, StandingApproval
 from peers.plans.content import KeyInPlan
 from peers.plans.decisions import terms_set
 from peers.services.accepting import peer_accept
-from peers.services.suspending import peer_remove
+from peers.services.removing import peer_remove
 from tests.api import Api, error_of
 from tests.peers.made import new_keys
 from tests.peers.plans.others import Other

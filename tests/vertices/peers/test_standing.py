@@ -39,7 +39,7 @@ def suspended(cluster: Companies, name: str, peer: str) -> Iterator[None]:
 
 @contextmanager
 def removed(cluster: Companies, name: str, peer: str) -> Iterator[None]:
-    cluster.admins[name].ok(f"DELETE /peers/{peer}")
+    cluster.admins[name].ok(f"DELETE /peers/{peer}?despite_keys=true")
     try:
         yield
     finally:

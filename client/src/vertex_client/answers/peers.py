@@ -1,6 +1,6 @@
 """Answers about the vertex's card and its peers."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Literal
 
@@ -24,25 +24,55 @@ class Counts:
 
 
 @dataclass(frozen=True)
+class RemainingEntry:
+    """A key, policy, standing approval or request that a `RemainingItem` counts."""
+
+    id: str
+    name: str
+
+
+@dataclass(frozen=True)
+class RemainingItem:
+    """All that a company still has of one `kind`, such as `keys` or `refused`. `entries` names only some of them."""
+
+    kind: str
+    count: int
+    text: str
+    advice: str
+    entries: tuple[RemainingEntry, ...]
+
+
+@dataclass(frozen=True)
+class Remaining:
+    """What a company can still do at one vertex. With `is_final`, that vertex's operators have no step left."""
+
+    summary: str
+    is_final: bool
+    items: tuple[RemainingItem, ...]
+
+
+@dataclass(frozen=True)
 class Peer:
     """A vertex whose card the operators have accepted. `name` is their choice, `vertex_name` is on the card.
 
     * `invited` counts this vertex's requests to the peer, and `asked` the peer's requests to this vertex.
     * `letters_refused`: the numbers of refused letters, by reason.
     * `leaves_unfinished`: the peer has lately begun many more signatures than it has finished.
+    * `remaining`: only `Vertex.peer` returns it.
     """
 
     name: str
     vertex_name: str
     digits: str
     card: str
-    state: Literal["active", "suspended"] | str
+    state: Literal["active", "suspended", "receipts_only", "removed"] | str
     created_at: datetime
     last_contact: datetime | None
     invited: Counts
     asked: Counts
     letters_refused: dict[str, int]
     leaves_unfinished: bool
+    remaining: Remaining | None = field(default=None, kw_only=True)
 
 
 @dataclass(frozen=True)

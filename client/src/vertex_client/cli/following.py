@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Any, NoReturn
 
@@ -24,7 +25,7 @@ from vertex_client.cli.failures import (
     print_failure,
 )
 from vertex_client.cli.session import Session
-from vertex_client.cli.show import as_json
+from vertex_client.cli.show import as_json, remaining_lines
 from vertex_client.cli.through import ChosenVertex
 from vertex_client.errors import StillPending, VertexError
 from vertex_client.watching import OperationProgress, is_over, missing_steps
@@ -81,6 +82,7 @@ class Follower:
         except (StillPending, KeyboardInterrupt) as stopped:
             self._leave(stopped, [*self._without_leavers(last.moves if last else ()), *advice], operation_id)
         if last is not None:
+            self._say_what_remains(last.moves)
             self.print_result(last.operation.result, _operation_data(last))
 
     def _wait_for_new_share(self, operation: Operation, started: float) -> Operation:
@@ -148,6 +150,7 @@ class Follower:
         if not self.session.json:
             for line in [_counts(last.stages), *(f"{key}: {reason}" for key, reason in failures.items())]:
                 self.session.line(printable(line))
+        self._say_what_remains([last])
         if plan is not None and plan.state == "failed":
             error = VertexError("failed", plan.reason or "the move has failed", peers=plan.vertices)
             self._fail(error, [], _code((), [last]), plan.operation_id)
@@ -157,6 +160,13 @@ class Follower:
     def ways_on(self, operation_id: str) -> list[str]:
         """Return the advice with the commands that watch and cancel an operation."""
         return [f"to {verb} it: {self._command(verb, operation_id)}" for verb in ("watch", "cancel")]
+
+    def _say_what_remains(self, moves: Iterable[Move]) -> None:
+        """Print what each company that has left in these moves can still do at the chosen vertex."""
+        plans = [move.plan for move in moves if move.plan is not None and move.plan.state == "done"]
+        for name in sorted({name for plan in plans for name in plan.leaving}) if not self.session.json else ():
+            with suppress(VertexError):  # the leaver is this vertex, or is no peer
+                self._say(*remaining_lines(self.chosen.vertex.peer(name)))
 
     def _without_leavers(self, moves: Iterable[Move]) -> Iterator[str]:
         """Yield the advice for each move that waits for an answer of leaving vertices."""

@@ -13,7 +13,7 @@ from vertex_client.answers import Counts, Decision, FormerCard, Peer, PeerChange
 from vertex_client.arguments import printable
 from vertex_client.cli.failures import FAILED, NEXT_STEPS, print_failure
 from vertex_client.cli.session import AtOne, CommandGroup, NameLists, Reason, Session, Yes, one_vertex
-from vertex_client.cli.show import as_json
+from vertex_client.cli.show import as_json, remaining_lines
 from vertex_client.errors import VertexError
 from vertex_client.vertex import Vertex
 
@@ -58,6 +58,16 @@ def list_peers(context: typer.Context, at: AtOne = None) -> None:
             session.console.print(_table(peers))
         else:
             session.line("no peers yet: accept a card with `vertex-client peers accept NAME CARD --digits DIGITS`")
+
+
+@app.command(cls=NameLists)
+def show(context: typer.Context, name: Name, at: AtOne = None) -> None:
+    """Show what a peer, or a removed peer such as "c (removed)", can still do."""
+    session: Session = context.obj
+    with chosen_vertex(session, at) as vertex:
+        peer = vertex.peer(name)
+        for line in [as_json(peer)] if session.json else map(printable, remaining_lines(peer)):
+            session.line(line)
 
 
 @app.command("former-cards", cls=NameLists)
@@ -107,11 +117,34 @@ def suspend(context: typer.Context, name: Name, at: AtOne = None, reason: Reason
 
 
 @app.command(cls=NameLists)
-def resume(context: typer.Context, name: Name, at: AtOne = None, reason: Reason = None) -> None:
-    """Resume a suspended peer (admin, two operators)."""
+def limit(context: typer.Context, name: Name, at: AtOne = None, reason: Reason = None) -> None:
+    """Limit a peer that has left every key to exchanging receipts, and end its permissions (admin)."""
     session: Session = context.obj
     with chosen_vertex(session, at) as vertex:
-        _print_change(session, vertex.resume_peer(name, reason=reason))
+        _print_change(session, PeerChange(vertex.limit_peer(name, reason=reason)))
+
+
+@app.command("relay-revoked", cls=NameLists)
+def relay_revoked(context: typer.Context, name: Name, at: AtOne = None, reason: Reason = None) -> None:
+    """Record that a company's API keys for your relays have been deleted (admin)."""
+    session: Session = context.obj
+    with chosen_vertex(session, at) as vertex:
+        peer = vertex.record_relay_revoked(name, reason=reason)
+        session.line(as_json(peer) if session.json else printable(f"the relay access of {name} is recorded as revoked"))
+
+
+@app.command(cls=NameLists)
+def resume(
+    context: typer.Context,
+    name: Name,
+    at: AtOne = None,
+    reason: Reason = None,
+    receipts_only: Annotated[bool, typer.Option("--receipts-only", help="Only exchange receipts with it")] = False,
+) -> None:
+    """Resume a suspended or limited peer (admin, two operators)."""
+    session: Session = context.obj
+    with chosen_vertex(session, at) as vertex:
+        _print_change(session, vertex.resume_peer(name, reason=reason, receipts_only=receipts_only))
 
 
 @app.command(cls=NameLists)
@@ -120,16 +153,20 @@ def remove(
     name: Name,
     at: AtOne = None,
     yes: Yes = False,
+    despite_keys: Annotated[bool, typer.Option("--despite-keys", help="Remove it even if it holds keys")] = False,
 ) -> None:
     """Remove a peer and end its open requests (admin). Keys are not deleted."""
     session: Session = context.obj
     with chosen_vertex(session, at) as vertex:
         if not yes:
-            found = printable(vertex.peer(name).name)
+            peer = vertex.peer(name)
+            found = printable(peer.name)
+            for line in remaining_lines(peer):
+                typer.echo(printable(line), err=True)
             typer.confirm(
                 f"Remove {found}? Accepting it again will require its card and two operators.", abort=True, err=True
             )
-        vertex.remove_peer(name)
+        vertex.remove_peer(name, despite_keys=despite_keys)
         session.line("{}" if session.json else f"{printable(name)} was removed")
 
 

@@ -11,7 +11,7 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
-from vertex_client.answers import DecisionOption, NewHolder, Reshare
+from vertex_client.answers import DecisionOption, NewHolder, Peer, Reshare
 from vertex_client.answers.common import backups_step
 from vertex_client.arguments import printable
 from vertex_client.cli.situations import has_situations, situation_lines
@@ -232,3 +232,14 @@ def follow_progress(
         for last in steps:
             console.print(progress_table(last, refresh=refresh))
     return last
+
+
+def remaining_lines(peer: Peer) -> list[str]:
+    """Return the lines about what a company can still do. A vertex of an earlier release doesn't say."""
+    if (remaining := peer.remaining) is None:
+        return []
+    lines = [remaining.summary if remaining.is_final else f"{peer.name} still has:"]
+    for item in remaining.items:
+        names = f" ({'; '.join(entry.name for entry in item.entries)})" if item.entries else ""
+        lines.append(f"  {item.text}{names}. {item.advice}")
+    return lines

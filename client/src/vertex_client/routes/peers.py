@@ -37,7 +37,7 @@ class PeerRoutes:
 
     @Route
     def peer(self, name: str) -> Call[Peer]:
-        """Return a peer, with its last contact and the counts of its signatures."""
+        """Return a peer, with what it can still do. A removed peer has a name such as `c (removed)`."""
         return Call("GET", _path(name), read(Peer), idempotent=True)
 
     @Route
@@ -59,11 +59,27 @@ class PeerRoutes:
         )
 
     @Route
-    def resume_peer(self, name: str, *, reason: str | None = None) -> Call[PeerChange]:
-        """End the suspension of a peer (admin, two operators)."""
-        return Call("POST", _path(name, "resume"), _change, without_none(reason=reason), as_admin=True)
+    def limit_peer(self, name: str, *, reason: str | None = None) -> Call[Peer]:
+        """Limit a peer that has left every key to exchanging receipts (admin). Its permissions end."""
+        body = without_none(reason=reason)
+        return Call("POST", _path(name, "limit"), read(Peer), body, as_admin=True, idempotent=True)
 
     @Route
-    def remove_peer(self, name: str) -> Call[None]:
-        """Remove a peer, also from the `callers` of all policies (admin). Its open requests end, and keys stay."""
-        return Call("DELETE", _path(name), read_nothing, as_admin=True)
+    def record_relay_revoked(self, name: str, *, reason: str | None = None) -> Call[Peer]:
+        """Record that a company has no API key for this vertex's relays any more (admin). This revokes nothing."""
+        body = without_none(reason=reason)
+        return Call("POST", _path(name, "relay-revoked"), read(Peer), body, as_admin=True, idempotent=True)
+
+    @Route
+    def resume_peer(self, name: str, *, reason: str | None = None, receipts_only: bool = False) -> Call[PeerChange]:
+        """End the suspension of a peer, or with `receipts_only` turn it into a limit (admin, two operators)."""
+        body = without_none(reason=reason, receipts_only=receipts_only or None)
+        return Call("POST", _path(name, "resume"), _change, body, as_admin=True)
+
+    @Route
+    def remove_peer(self, name: str, *, despite_keys: bool = False) -> Call[None]:
+        """Remove a peer, also from the `callers` of all policies (admin). Its open requests end, and keys stay.
+
+        The vertex refuses to remove a peer that still holds keys, unless you set `despite_keys`."""
+        query = {"despite_keys": "true"} if despite_keys else {}
+        return Call("DELETE", _path(name), read_nothing, query=query, as_admin=True)
