@@ -10,7 +10,7 @@ from uuid import UUID
 from django.conf import settings
 from django.db import transaction
 from django.db.models import Q
-from django.db.models.functions import Collate
+from django.db.models.functions import Coalesce, Collate, Now
 from django.utils import timezone
 from vertex_input.characters import name_fault, plain_spaces
 
@@ -291,7 +291,7 @@ def _retire(user: ApiUser, actor: str) -> None:
     suffix = f" (retired {user.id.hex[:8]})"
     user.name, user.retired_at = shortened(user.name, MAX_NAME - len(suffix)) + suffix, timezone.now()
     user.save(update_fields=["name", "retired_at"])
-    user.api_keys.filter(revoked_at=None).update(revoked_at=user.retired_at)
+    user.api_keys.update(revoked_at=Coalesce("revoked_at", Now()), replaced_by="")
     user.api_keys.update(replaced_by="")
     endpoints_disable(user.webhooks.all(), actor=actor)
     user_retired.send(sender=ApiUser, user=user, actor=actor)

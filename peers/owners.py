@@ -13,7 +13,7 @@ from vertex.errors import ApiError
 
 def on_owner_changed(shares: QuerySet[KeyShare], former: ApiUser, **_: Any) -> None:
     """Refuse the change while a request of the former owner could still be signed."""
-    revoked = ApiKey.objects.filter(user=former, revoked_at__isnull=False).values("public_id")
+    revoked = ApiKey.objects.filter(user=former, revoked_at__isnull=False, replaced_by="").values("public_id")
     if SigningRequest.objects.filter(share__in=shares).exclude(operation__token__in=revoked).exists():
         raise ApiError("reshare_conflict", OPEN_REQUESTS)
 

@@ -123,6 +123,15 @@ def test_received_policy_without_rules_does_not_count(vertex: Vertex) -> None:
     assert joining.share.policy is None
 
 
+@pytest.mark.parametrize(("other", "is_named"), [("01", True), ("00", False)])
+def test_joining_key_whose_merged_rules_allow_nothing_is_named(vertex: Vertex, other: str, is_named: bool) -> None:
+    old, joining = vertex.keygen("ab", 2), vertex.party("d")
+    rules = [{"name": "own", "kind": "message_prefix", "parameters": {"prefixes": [each]}} for each in ("00", other)]
+    policies: Any = {"policies": [{"name": "limits", "rules": [rule]} for rule in rules]}
+    move = ask(joining, wanted(joining, old, [*old, joining]) | policies)
+    assert ("keys_whose_rules_allow_nothing" in statement_of(move, list(move.keys.all()))) == is_named
+
+
 def test_unusable_policy_refuses_only_its_key(vertex: Vertex) -> None:
     old, keys = vertex.keygen("ab", 2), []
     joining = [vertex.party("d"), vertex.party("d")]

@@ -81,6 +81,13 @@ def request_through_peers(share, owner):
     )
 
 
+def request_of_a_rotated_api_key(share, owner):
+    request_through_peers(share, owner)
+    old, actor = share.user.api_keys.get().public_id, f"user:{share.user_id}"
+    new = users.api_key_create(user_id=share.user_id, actor=actor, caller=old)[0]
+    users.api_key_revoke(api_key=old, actor=actor, caller=new.public_id)
+
+
 def request_in_room(share, owner):
     session = {"kind": "sign", "room": str(uuid4()), "room_size": 2, "deadline": timezone.now()}
     ProtocolSession.objects.create(share=share, operation=pending_call(share), **session)
@@ -100,6 +107,7 @@ def conflicting_default(share, owner):
 
 OBSTACLES = {
     request_through_peers: "unfinished requests",
+    request_of_a_rotated_api_key: "unfinished requests",
     request_in_room: "unfinished requests",
     unmined_payment: "nonce 7",
     conflicting_default: "could never sign",
