@@ -94,8 +94,8 @@ class User:
         admin = Caller(vertex.url, vertex.admin_token)
         return cls(Caller(vertex.url, admin.get("/admin/create-user")["api_key"]), admin)
 
-    def create(self) -> "Party":
-        made = self.user.get("/ecdsa/create")
+    def create(self, scheme: str = "ecdsa") -> "Party":
+        made = self.user.get(f"/{scheme}/create")
         return Party(self, made["key_id"], made["keygen_id"])
 
 

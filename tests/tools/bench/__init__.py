@@ -6,9 +6,10 @@
 * ``delay`` counts the network trips of vertices that are far from the relay.
 * ``peers`` compares signatures through one vertex with those in a room. It signs ``payments``.
 * ``burst`` measures an overloaded vertex.
-* ``plans``, ``large_move`` and ``throttled`` measure ``bulk_moves``. ``processes`` reads CPU time and memory.
+* ``plans``, ``large_move``, ``throttled`` and ``starved`` measure ``bulk_moves``.
+* ``processes`` reads CPU time and memory.
 * ``deadline`` measures the clean-up of a move that nobody confirms.
-* ``compare`` is a program of its own, which compares a signature with that of another commit.
+* ``compare`` is a program of its own, which compares two ``sides``: a signature, or the costs of a ``history``.
 * ``queries`` reads and fills the databases of vertices.
 * ``figures`` prints the results.
 """

@@ -27,6 +27,7 @@ from tests.tools.bench import (
     rest,
     schnorr,
     service,
+    starved,
     throttled,
     vault_start,
 )
@@ -45,6 +46,7 @@ BY_NAME: dict[str, Any] = {
     "move": move,
     "plans": plans,
     "reasons": reasons,
+    "starved": starved,
     "throttled": throttled,
     "vault": vault_start,
 }

@@ -1,7 +1,7 @@
-"""`python -m tests.tools.bench.compare COMMIT`: a signature's CPU time and latency, relative to those of a commit.
+"""`python -m tests.tools.bench.compare COMMIT`: the working tree's costs, relative to those of a commit.
 
-Two clusters run side by side, and take turns to sign in a room with a 2-of-3 ECDSA key. So changes of the machine's
-speed affect both. The CPU time is that of one signer, in all processes, less the idle load of both clusters.
+Two clusters run side by side and take turns, so changes of the machine's speed affect both. By default they sign in a
+room with a 2-of-3 ECDSA key. The CPU time is that of one signer, in all processes, less the idle load of both clusters.
 """
 
 import argparse
@@ -13,20 +13,29 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from functools import partial
+from itertools import chain
 from pathlib import Path
 from statistics import mean, median
 
 from cluster.caller import User
 from cluster.cluster import CHECKOUT, UNLIMITED
+from tests.tools.bench import history, sides
 from tests.tools.bench.figures import Figure, say
 from tests.tools.bench.rest import Bench
 from tests.tools.bench.service import cpu_of_children, idle_load
+from tests.tools.bench.statements import CountingServers
 from tests.upgrade.checkout import Checkout, export, resolve
 from tests.upgrade.installation import Installation
 from tests.upgrade.releases import release_of
 
 EACH = 20  # signatures in one turn
 BAR = 1.15
+
+
+class CountingInstallation(Installation):
+    """An installation whose statements can be counted."""
+
+    servers_type = CountingServers
 
 
 class WithClient(Checkout):
@@ -63,21 +72,29 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m tests.tools.bench.compare", description=__doc__)
     parser.add_argument("commit", help="the commit with which to compare the working tree")
     parser.add_argument("--rounds", type=int, default=20, help=f"number of turns of {EACH} signatures on each side")
+    text = "measure these parts of `history` instead of signatures"
+    parser.add_argument("--only", nargs="+", choices=history.PARTS, default=[], help=text)
     arguments = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the clusters stop their servers
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="vertex-compare-")))
-        pool, signers = stack.enter_context(ThreadPoolExecutor(3)), []
+        pool, clusters = stack.enter_context(ThreadPoolExecutor(sides.PARTIES)), []
         earlier = export(resolve(arguments.commit), folder / "source")
+        kind, parties = (CountingInstallation, sides.PARTIES) if arguments.only else (Installation, 3)
         for name, checkout in ("earlier", earlier), ("now", Checkout(CHECKOUT, Path(sys.executable))):
             code = WithClient(checkout.source, checkout.python)
-            say(f"starting three vertices: {name}")
-            cluster = Installation(
-                release_of(arguments.commit), code, folder / name, settings={"VERTEX_RATE": UNLIMITED}
+            clusters.append(
+                kind(release_of(arguments.commit), code, folder / name, parties, {"VERTEX_RATE": UNLIMITED})
             )
-            bench = Bench([User.at(vertex) for vertex in stack.enter_context(cluster).vertices], pool)
-            signers.append(partial(bench.sign, bench.keygen()[1][:2]))
-        for figure in measure(signers[0], signers[1], arguments.rounds):
+        say(f"starting twice {parties} vertices")
+        if arguments.only:
+            before, now = (stack.enter_context(sides.started(cluster, pool)) for cluster in clusters)
+            figures = chain.from_iterable(history.PARTS[part](before, now) for part in arguments.only)
+        else:
+            benches = [Bench(list(map(User.at, stack.enter_context(each).vertices)), pool) for each in clusters]
+            signers = [partial(bench.sign, bench.keygen()[1][:2]) for bench in benches]
+            figures = chain(measure(signers[0], signers[1], arguments.rounds))
+        for figure in figures:
             figure.show()
 
 

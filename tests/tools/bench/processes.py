@@ -1,6 +1,7 @@
 """The CPU time and memory of a cluster's processes, read from /proc."""
 
 import os
+from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -28,8 +29,8 @@ class Process:
     memory: int  # resident bytes
 
 
-def descendants() -> list[Process]:
-    """Return all processes that this process or its children have started."""
+def descendants(roots: Collection[int] | None = None) -> list[Process]:
+    """Return all processes that this process or its children have started, or only `roots` and theirs."""
     processes = []
     for path in Path("/proc").glob("[0-9]*"):
         try:
@@ -40,10 +41,10 @@ def descendants() -> list[Process]:
         kind = next((kind for part, kind in _KINDS.items() if part in command), "other")
         cpu, memory = sum(map(int, fields[11:15])) / _TICK, int(fields[21]) * _PAGE
         processes.append(Process(int(path.name), int(fields[1]), kind, cpu, memory))
-    found = {os.getpid()}
+    found = {os.getpid()} if roots is None else set(roots)
     while more := {process.pid for process in processes if process.parent in found} - found:
         found |= more
-    return [process for process in processes if process.parent in found]
+    return [process for process in processes if process.pid in found - {os.getpid()}]
 
 
 def cpu_seconds(pid: int) -> float:

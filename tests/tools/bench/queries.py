@@ -426,3 +426,97 @@ def remains_of_aborts(connection: Connection) -> tuple[int, int, int]:
     """
     [(undecided, unended, sessions)] = connection.execute(query)
     return undecided, unended, sessions
+
+
+def is_active(connection: Connection, key_id: str) -> bool:
+    """Return whether a share is active."""
+    return connection.execute("SELECT state FROM keys_keyshare WHERE id = %s", [key_id]).fetchone() == ("active",)
+
+
+def is_clean(connection: Connection, key_id: str) -> bool:
+    """Return whether the reshare that has replaced a share is clean."""
+    query = "SELECT FROM reshare_reshare WHERE old_share_id = %s AND state = 'clean'"
+    return connection.execute(query, [key_id]).fetchone() is not None
+
+
+def open_reshare(connection: Connection, key_id: str) -> str | None:
+    """Return the id of the reshare that waits for a decision about this share."""
+    query = """
+        SELECT reshare.id::text FROM reshare_reshare AS reshare
+          JOIN audit_deletion ON attempt = encode(rid, 'hex') AND key_id = old_share_id AND ready_at IS NOT NULL
+         WHERE old_share_id = %s AND reshare.state = 'voting'
+    """
+    return next((reshare_id for (reshare_id,) in connection.execute(query, [key_id])), None)
+
+
+def has_open_reshare(connection: Connection, key_id: str) -> bool:
+    """Return whether a reshare waits for a decision about this share."""
+    return open_reshare(connection, key_id) is not None
+
+
+def age_reshares(connection: Connection) -> None:
+    """Make a vertex's open reshares, their sessions and their holdings a day old, and make their periodic work due."""
+    then = "now() - interval '1 day'"
+    connection.execute(f"UPDATE reshare_reshare SET began_at = {then}, hello_at = {then} WHERE ended_at IS NULL")
+    connection.execute(f"UPDATE audit_holding SET changed_at = {then}, due_at = now() WHERE due_at IS NOT NULL")
+    connection.execute(
+        f"UPDATE keys_protocolsession SET created_at = {then}, poll_at = now() WHERE finished_at IS NULL"
+    )
+
+
+def has_due_work(connection: Connection) -> bool:
+    """Return whether a session or a holding is due, or a worker has a session."""
+    query = """
+        SELECT FROM keys_protocolsession WHERE finished_at IS NULL AND (poll_at <= now() OR lease_until IS NOT NULL)
+         UNION ALL SELECT FROM audit_holding WHERE due_at <= now()
+    """
+    return connection.execute(query).fetchone() is not None
+
+
+def spread_due_times(connection: Connection) -> None:
+    """Spread the next polls of sessions, and the next comparisons of generations, evenly over their longest pause."""
+    for table, column, unit in ("keys_protocolsession", "poll_at", "id"), ("audit_holding", "due_at", "origin"):
+        connection.execute(f"""
+            WITH due AS (SELECT {unit} AS unit, max({column}) AS at FROM {table} WHERE {column} > now() GROUP BY 1),
+                 spread AS (SELECT unit, (max(at) OVER () - now()) * (row_number() OVER () - 0.5) / count(*) OVER ()
+                                AS pause FROM due)
+            UPDATE {table} SET {column} = now() + pause FROM spread WHERE {unit} = unit AND {column} > now()
+        """)
+
+
+def expire_a_lease(connection: Connection) -> tuple[str, int]:
+    """Leave a waiting session as a dead worker would, at the end of its lease. Return its id and its fence."""
+    query = """
+        UPDATE keys_protocolsession SET lease_until = now() WHERE id = (
+            SELECT id FROM keys_protocolsession WHERE finished_at IS NULL AND lease_until IS NULL AND NOT woken
+             ORDER BY poll_at DESC LIMIT 1)
+        RETURNING id::text, fence
+    """
+    [(session_id, fence)] = connection.execute(query)
+    return session_id, fence
+
+
+def fence_of(connection: Connection, session_id: str) -> int:
+    """Return how often workers have claimed a session."""
+    [(fence,)] = connection.execute("SELECT fence FROM keys_protocolsession WHERE id = %s", [session_id])
+    return int(fence)
+
+
+def bring_deadlines_forward(connection: Connection, *, first: float, every: float) -> None:
+    """Let the time for votes of the open reshares end in `first` seconds, and then `every` seconds. Poll them now."""
+    query = """
+        UPDATE reshare_reshare SET began_at = now() + (%s + %s * (number - 1) - vote_by) * interval '1 second'
+          FROM (SELECT id AS due, row_number() OVER () AS number FROM reshare_reshare WHERE state = 'voting') AS open
+         WHERE id = due
+    """
+    connection.execute(query, [first, every])
+    connection.execute("UPDATE keys_protocolsession SET poll_at = now() WHERE finished_at IS NULL")
+
+
+def noticed_deadlines(connection: Connection) -> dict[str, float]:
+    """Return the seconds since the deadline of each reshare that has the alarm `hung`, by its id."""
+    query = """
+        SELECT id::text, extract(epoch FROM now() - began_at)::float - vote_by FROM reshare_reshare
+         WHERE alarms ? 'hung'
+    """
+    return dict(connection.execute(query).fetchall())

@@ -58,14 +58,14 @@ def measure(cluster: Cluster, *, runs: int, warm_ups: int) -> Iterator[Figure]:
 class Bench:
     """The users of six vertices, with the calls that they make together. Measured times are in seconds."""
 
-    def __init__(self, users: list[User], pool: ThreadPoolExecutor) -> None:
-        self._users, self._pool = users, pool
+    def __init__(self, users: list[User], pool: ThreadPoolExecutor, scheme: str = "ecdsa") -> None:
+        self._users, self._pool, self._scheme = users, pool, scheme
 
     def keygen(self) -> tuple[float, list[Party]]:
         """Generate a 2-of-3 key at the first three vertices."""
-        parties = [user.create() for user in self._users[:3]]
+        parties = [user.create(self._scheme) for user in self._users[:3]]
         body = {"num_parties": 3, "threshold": 2, "others_keygen_ids": _ids(parties), **new_room(3)}
-        seconds, _ = self._together([party.calls("/ecdsa/keygen", body) for party in parties])
+        seconds, _ = self._together([party.calls(f"/{self._scheme}/keygen", body) for party in parties])
         return seconds, parties
 
     def sign(self, signers: Sequence[Party], signed: Mapping[str, str] = DIGEST) -> float:
@@ -104,14 +104,14 @@ class Bench:
 
         The time excludes the operators' approvals. The new shares can't sign yet.
         """
-        staying, leaving, joining = old[:2], old[2:], [user.create() for user in self._users[3:]]
+        staying, leaving, joining = old[:2], old[2:], [user.create(self._scheme) for user in self._users[3:]]
         new = [*staying, *joining]
         roles = {"existing-party": staying, "new-party": joining, "departing-party": leaving}
         quorum = {"keygen_ids": _ids(new), "new_threshold": threshold}
         self._together([partial(_approve, party, quorum) for party in old])
         body = quorum | new_room(len(old) + len(joining))
         seconds, answers = self._together(
-            [party.calls(f"/ecdsa/reshare/{role}", body) for role, parties in roles.items() for party in parties]
+            [party.calls(f"/{self._scheme}/reshare/{role}", body) for role, some in roles.items() for party in some]
         )
         answers.pop()  # drop the answer of the leaving party, which has no new share
         return seconds, [replace(party, key_id=answer["key_id"]) for party, answer in zip(new, answers, strict=True)]

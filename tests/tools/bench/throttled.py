@@ -77,22 +77,22 @@ def _figures(first: Usage, slow: Usage, last: Usage, *, idle: float) -> Iterator
 class _Quota:
     """The CPU time that one worker may still use. It is measured, so other load on the host doesn't reduce it."""
 
-    def __init__(self, worker: Child) -> None:
-        self._worker, self._left = worker, 0.0
+    def __init__(self, worker: Child, cores: float) -> None:
+        self._worker, self._cores, self._left = worker, cores, 0.0
         self._checked_at, self._used = time.monotonic(), cpu_seconds(worker.pid)
 
     def enforce(self) -> None:
         now, used = time.monotonic(), cpu_seconds(self._worker.pid)
-        self._left = min(BURST, self._left + CORES * (now - self._checked_at) - (used - self._used))
+        self._left = min(BURST, self._left + self._cores * (now - self._checked_at) - (used - self._used))
         self._checked_at, self._used = now, used
         self._worker.send(signal.SIGCONT if self._left > 0 else signal.SIGSTOP)
 
 
 @contextmanager
-def throttled(vertices: Sequence[Vertex]) -> Iterator[None]:
-    """Limit the worker of each of these vertices to `CORES` during the block."""
+def throttled(vertices: Sequence[Vertex], cores: float = CORES) -> Iterator[None]:
+    """Limit the worker of each of these vertices to `cores` during the block."""
     workers = [vertex.children[WORKER] for vertex in vertices]
-    quotas = [_Quota(worker) for worker in workers]
+    quotas = [_Quota(worker, cores) for worker in workers]
 
     def enforce_quotas() -> None:
         for quota in quotas:
