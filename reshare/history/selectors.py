@@ -192,10 +192,11 @@ def _participants(
     claims = _claims(evidence.claims, deletions)
 
     participants = []
-    for party in map(bytes.fromhex, sorted({*row.old_parties, *row.new_parties})):
+    old_parties = row.old_parties or (row.old_share.parties if row.old_share_id and row.old_share else [])
+    for party in map(bytes.fromhex, sorted({*old_parties, *row.new_parties})):
         here = party == bytes(row.identity.public)
         common = encode_keygen_id(party), here, party.hex() in row.new_parties, received[party]
-        if party.hex() not in row.old_parties:
+        if party.hex() not in old_parties:
             participants.append(Participant(*common))
             continue
         conduct = conduct_of(party, receipts, records=records if here else (), unsigned=unsigned)

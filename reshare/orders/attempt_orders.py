@@ -108,8 +108,18 @@ def order_abort(*, deletion: Deletion, actor: str, previous: str, **_: Any) -> N
 
 
 def abort(*, row: Reshare, answer: OperatorAnswer) -> None:
-    """Vote to abort an attempt. `answer` is the decision of one operator, or of a caller with the admin token."""
-    audit.reject(kind=DeleteShare.name, subject=str(deletion_of(row).id), answer=answer)
+    """Vote to abort an attempt. `answer` is the decision of one operator, or of a caller with the admin token.
+
+    If the other holders have just aborted it, there is nothing to decide, because this party joins them by itself.
+    """
+    deletion = deletion_of(row)
+    try:
+        audit.reject(kind=DeleteShare.name, subject=str(deletion.id), answer=answer)
+    except ApiError as error:
+        deletion.refresh_from_db(fields=["state", "decided_at"])
+        is_aborted_by_others = deletion.state == Deletion.State.ABORTED and deletion.decided_at is None
+        if not (error.err_type == "already_voted" and is_aborted_by_others):
+            raise
 
 
 def deletion_of(row: Reshare) -> Deletion:
@@ -176,7 +186,8 @@ def require_reshare(share: KeyShare) -> None:
     is_retiring = share.state == KeyShare.State.RETIRING and not share.suspended
     if is_retiring and (rid := _open_attempts(share).order_by("k").values_list("rid", flat=True).last()):
         text = f"reshare {bytes(rid).hex()} of this key is in progress"
-        raise ApiError("reshare_conflict", f"{text}: the old holders' operators must first complete or abort it")
+        advice = "the old holders' operators must first complete or abort it, or supersede it if neither is possible"
+        raise ApiError("reshare_conflict", f"{text}: {advice}")
     require(share, "reshare")
 
 

@@ -92,10 +92,12 @@ def confirm(view: View, attempt: Attempt, ballot: Ballot) -> tuple[Step, ...]:
 def abort(view: View, attempt: Attempt, ballot: Ballot) -> tuple[Step, ...]:
     """Return the steps by which this party votes to abort.
 
-    The ABORTED receipt has no digest, because a party may abort before it knows the digest.
+    The ABORTED receipt has no digest, because a party may abort before it knows the digest. A vote that only joins an
+    abort leaves the old share active.
     """
     journal, send = _issue(view, Receipt(Kind.ABORTED, view.me, attempt.rid, attempt.k))
-    return journal, Database(old=Old.RETIRING if v.holds_old_share(view) else None), send
+    is_retiring = v.holds_old_share(view) and attempt.rid not in view.facts.aborted
+    return journal, Database(old=Old.RETIRING if is_retiring else None), send
 
 
 def accept(view: View, attempt: Attempt, ballot: Ballot) -> tuple[Step, ...]:
