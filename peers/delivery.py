@@ -7,7 +7,17 @@ from celery.signals import worker_ready
 from keys.sessions import signature_queue
 from peers import backups, erasures, ledger, missing_shares, revived
 from peers.letters.arrivals import LetterReader
-from peers.letters.kinds import Answer, Decided, Invitation, LedgerEvidence, Parties, Reply, Settled, WhichParties
+from peers.letters.kinds import (
+    Answer,
+    Content,
+    Decided,
+    Invitation,
+    LedgerEvidence,
+    Parties,
+    Reply,
+    Settled,
+    WhichParties,
+)
 from peers.letters.opening import ReceivedLetter, open_letter
 from peers.letters.plan_kinds import Ask, End, Position, Start
 from peers.parties import exchange as parties
@@ -15,6 +25,7 @@ from peers.plans import answering
 from peers.signing import awaited, replies
 from peers.signing.history import PeerStatus
 from peers.signing.received_invitations import handle_invitation
+from vertex.scheduling import lanes
 
 
 def deliver(relay: str, letterbox: str, letter: bytes) -> None:
@@ -22,8 +33,19 @@ def deliver(relay: str, letterbox: str, letter: bytes) -> None:
     received = open_letter(relay, letterbox, letter)
     if received is not None and isinstance(received.content, Ask | Position | Start | End):
         answering.handle(received, received.content)
+    elif received is not None and not received.is_timely:
+        _report_clock(received)
+    elif received is not None and _is_routine(received.content):
+        lanes.run(("letters", received.peer.id), _handle, received)
     elif received is not None:
-        (_handle if received.is_timely else _report_clock)(received)
+        _handle(received)
+
+
+def _is_routine(content: Content) -> bool:
+    """Return whether a letter belongs to a periodic exchange, for which no request and no challenge waits."""
+    if isinstance(content, WhichParties):
+        return bool(content.cursor or content.ledger) and not (content.possession or content.share_reports)
+    return isinstance(content, LedgerEvidence)
 
 
 def _handle(received: ReceivedLetter) -> None:

@@ -34,7 +34,7 @@ from peers.models import Peer, QueuedClaim
 from peers.own_keys import follow_renewal, own_keys
 from reshare.models import Reshare
 from vertex.celery import enqueue
-from vertex.scheduling import age_backoff_expression, claim_due
+from vertex.scheduling import age_backoff_expression, claim_due, lanes
 
 CURSOR = "erasures"  # marks these letters and their answers, because an answer repeats its question's cursor
 GIVE_UP_AFTER = timedelta(days=30)
@@ -49,6 +49,10 @@ def sweep() -> None:
 @shared_task(name="peers.erasure_claims")
 def claims_task() -> None:
     """Queue a batch of changed facts, and send each peer one letter with the claims that are due."""
+    lanes.run("erasure claims", _send_claims)
+
+
+def _send_claims() -> None:
     peers = {peer.name: peer for peer in Peer.objects.all()}
     _queue_changes(peers)
     wanted = Q(peer_id__in=[peer.id for peer in peers.values()], created_at__gt=Now() - GIVE_UP_AFTER)

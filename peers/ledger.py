@@ -45,7 +45,7 @@ from reshare.models import Reshare
 from vertex import redis_commands
 from vertex.celery import enqueue, enqueue_on_commit
 from vertex.liveness import reconciled
-from vertex.scheduling import claim_due
+from vertex.scheduling import claim_due, lanes
 
 _AT_ONCE = 40  # holdings of one sweep
 _MANY = 10  # generations that make a backlog
@@ -107,6 +107,10 @@ def _take_due_kits(limit: int) -> list[tuple[UUID, bytes]]:
 @shared_task(name="peers.ledger")
 def ledger_task(generations: list[tuple[str, str]]) -> None:
     """Compare a few generations, unless the workers have no time for that. A later sweep then does it."""
+    lanes.run("ledger", _send_digests_in_turn, generations)
+
+
+def _send_digests_in_turn(generations: list[tuple[str, str]]) -> None:
     with ledger_pacing.turn() as has_turn:
         if has_turn:
             _send_digests(generations)

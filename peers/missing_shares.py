@@ -21,7 +21,7 @@ from peers.models import Peer
 from reshare.models import Reshare, ShareReport
 from reshare.possession import messages, reports
 from vertex.celery import enqueue
-from vertex.scheduling import age_backoff
+from vertex.scheduling import age_backoff, lanes
 
 FIRST_PAUSE, LAST_PAUSE = timedelta(seconds=30), timedelta(hours=1)
 FOUND_FOR = timedelta(days=30)  # how long a share that was found again is still reported
@@ -41,6 +41,10 @@ def sweep() -> None:
 @shared_task(name="peers.missing_shares")
 def missing_shares_task() -> None:
     """Send a batch of this vertex's reports to the peers that hold or held the same keys."""
+    lanes.run("share reports", _send_reports)
+
+
+def _send_reports() -> None:
     now = clock.now()
     due = list(_due_reports().order_by("due_at")[:MAX_LISTED])
     gids = {bytes(report.gid) for report in due}

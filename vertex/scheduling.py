@@ -1,13 +1,18 @@
-"""Backoff formulas, and the query that claims due rows for a periodic job."""
+"""Backoff formulas, the query that claims due rows for a periodic job, and the lanes in which its work takes turns."""
 
+from collections import deque
+from collections.abc import Callable, Hashable
 from datetime import timedelta
-from typing import Any, TypeVar
+from threading import Lock
+from typing import Any, TypeVar, TypeVarTuple
 
 from django.db import transaction
 from django.db.models import DurationField, Expression, ExpressionWrapper, Q, QuerySet
 from django.db.models.functions import Greatest, Least, Now
 
 Duration = TypeVar("Duration", float, timedelta)
+Args = TypeVarTuple("Args")
+MAX_WAITING = 32  # calls in one lane
 _MAX_EXPONENT = 16  # prevents an overflow; every backoff reaches its limit sooner
 
 
@@ -44,3 +49,44 @@ def claim_due(
         claimed = list(locked.values_list("pk", *fields)[:limit])
         rows.filter(pk__in=[row[0] for row in claimed]).update(**changes)
     return [row[1:] for row in claimed]
+
+
+class Lanes:
+    """The periodic work of a process. Each lane occupies at most one thread, so the others stay free for requests.
+
+    A call may be dropped, so use this only for work that a sweep or a peer repeats.
+    """
+
+    def __init__(self) -> None:
+        self._lock = Lock()
+        self._waiting: dict[Hashable, deque[tuple[Callable[..., object], tuple[Any, ...]]]] = {}  # of the busy lanes
+
+    def run(self, lane: Hashable, function: Callable[[*Args], object], *args: *Args) -> None:
+        """Call a function now, or leave the call to the thread that is working in this lane.
+
+        An equal call waits only once, and a full lane drops its oldest call. An error drops all that wait.
+        """
+        with self._lock:
+            is_busy = lane in self._waiting
+            waiting = self._waiting.setdefault(lane, deque(maxlen=MAX_WAITING))
+            if (function, args) not in waiting:
+                waiting.append((function, args))
+        if not is_busy:
+            self._work(lane)
+
+    def _work(self, lane: Hashable) -> None:
+        while True:
+            with self._lock:
+                if not self._waiting[lane]:
+                    del self._waiting[lane]
+                    return
+                function, args = self._waiting[lane].popleft()
+            try:
+                function(*args)
+            except BaseException:
+                with self._lock:
+                    del self._waiting[lane]
+                raise
+
+
+lanes = Lanes()

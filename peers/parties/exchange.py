@@ -31,6 +31,7 @@ from peers.own_keys import own_keys
 from peers.parties import queries, statements
 from vertex import redis_commands
 from vertex.celery import enqueue
+from vertex.scheduling import lanes
 
 _ANSWERED_WITHIN = 120  # seconds for which the parties of a question are remembered
 
@@ -114,19 +115,26 @@ def learn_answer(received: ReceivedLetter, answer: Parties) -> set[str]:
         at, _, change_id = answer.cursor.partition(" ")
         with suppress(ValueError, OverflowError):  # a changed cursor only leaves that peer's parties without a name
             queries.advance_cursor(peer.name, datetime.fromisoformat(at).astimezone(), UUID(change_id))
-        sweep()
+        if len(asked) > MAX_LISTED // 2:  # the letter may have been full
+            sweep()
     return learned
 
 
 def sweep() -> None:
     """Have workers ask the peers about the parties of new keys and reshares, and new peers about those of all keys."""
     queries.date_callers_changes()
-    for name in queries.take_peers_to_ask():
-        enqueue(which_parties_task, name)
+    if peers := queries.take_peers_to_ask():
+        enqueue(which_parties_task, *peers, expires=60)
 
 
 @shared_task(name="peers.which_parties")
-def which_parties_task(peer: str) -> None:
+def which_parties_task(*peers: str) -> None:
+    """Send each of these peers its next question."""
+    for peer in peers:
+        lanes.run(("which parties", peer), _ask, peer)
+
+
+def _ask(peer: str) -> None:
     """Ask a peer about the next parties that have no name or are its own, and state this vertex's callers."""
     changes = queries.changes_for(peer, limit=MAX_LISTED)
     listed = [bytes.fromhex(party) for change in changes for party in change.parties]
@@ -147,4 +155,5 @@ def which_parties_task(peer: str) -> None:
         send_if_possible(peer, msgspec.structs.replace(question, statements=statements.statements_for(peer, listed)))
     elif last is not None:
         queries.advance_cursor(peer, last.at, last.id)
-        sweep()
+        if len(changes) == MAX_LISTED:
+            sweep()

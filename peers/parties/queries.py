@@ -34,6 +34,15 @@ _STORE_PARTY = """
      WHERE coalesce(held.peer_id, held.former_peer_id) = excluded.peer_id
 """
 _MOVING = "SELECT FROM reshare_reshare JOIN peers_plannedkey USING (moved_id) WHERE state IN ('waiting', 'running')"
+_FIRST_CHANGES = _CHANGES.format(after=_CURSOR, limit=1)
+_MAY_ASK = (
+    "peer.id = peer_id AND suspended_at IS NULL AND letterbox IS NOT NULL AND (ask_at IS NULL OR ask_at <= now())"
+)
+# A query that has a row if `date_callers_changes` or `take_peers_to_ask` has work.
+PARTY_QUESTIONS = f"""
+    SELECT FROM peers_callerschange WHERE at IS NULL AND EXISTS (SELECT FROM peers_peer) UNION ALL
+    SELECT FROM peers_activity, peers_peer AS peer WHERE {_MAY_ASK} AND EXISTS ({_FIRST_CHANGES})
+"""  # noqa: S608 - all parts are constants
 
 
 class PartyChange(NamedTuple):
@@ -58,15 +67,17 @@ def date_callers_changes() -> None:
 def take_peers_to_ask() -> list[str]:
     """Return the peers that have not answered about some change and may be asked now. Delay their next question.
 
-    The pause grows with the time for which the peer has been silent. While the protocols of a plan's move run,
-    changes gather for 30 seconds, so that one letter covers many keys. The plan has named their holders already.
+    The pause grows with the time for which the peer has been silent, and up to a minute with the age of a question that
+    it has not answered, because it may be overloaded. While the protocols of a plan's move run, changes gather for 30
+    seconds, so that one letter covers many keys. The plan has named their holders already.
     """
     query = f"""
-        UPDATE peers_activity SET ask_at = now() + least(interval '10 minutes', greatest(interval '3 seconds',
-                                                         (now() - coalesce(last_contact, peer.created_at)) / 10))
-          FROM peers_peer AS peer WHERE peer.id = peer_id AND suspended_at IS NULL AND letterbox IS NOT NULL
-           AND (ask_at IS NULL OR ask_at <= now())
-           AND EXISTS (SELECT FROM ({_CHANGES.format(after=_CURSOR, limit=1)}) AS change
+        UPDATE peers_activity SET ask_at = now() + least(interval '10 minutes', greatest(
+                   interval '3 seconds', (now() - coalesce(last_contact, peer.created_at)) / 10,
+                   (SELECT least(interval '1 minute', (now() - greatest(min(at), peer.created_at)) / 4)
+                      FROM ({_FIRST_CHANGES}) AS change HAVING ask_at IS NOT NULL)))
+          FROM peers_peer AS peer WHERE {_MAY_ASK}
+           AND EXISTS (SELECT FROM ({_FIRST_CHANGES}) AS change
                         WHERE change.at < now() - interval '30 seconds' OR NOT EXISTS ({_MOVING}))
         RETURNING name
     """  # noqa: S608 - all parts are constants

@@ -4,15 +4,19 @@ from collections.abc import Callable, Iterator
 from queue import Queue
 from threading import Event
 from types import SimpleNamespace
+from uuid import uuid4
 
 import pytest
 from django.conf import settings
 from django.utils import timezone
 
 from keys.sessions.inboxes import address_at
+from peers import delivery
 from peers.letters import arrivals
 from peers.letters.arrivals import MAX_WAITING, THREADS_EACH, Arrivals, LetterReader
 from peers.letters.envelope import MAX_LETTER
+from peers.letters.kinds import Content, Decided, LedgerEvidence, WhichParties
+from peers.letters.opening import ReceivedLetter
 from peers.models import Peer
 from tests.peers.letterbox import RELAY, Sender, beta
 from vertex import redis_commands
@@ -129,3 +133,33 @@ def test_letter_that_raises_an_error_costs_no_thread(beta: Sender, start: Start)
     Arrivals(RELAY).pass_on(letters)
     start(failing)
     assert set(taken(read, len(letters))) == {f"{RELAY} {box} ".encode() + letter for box, letter in letters}
+
+
+@pytest.mark.parametrize(
+    ("content", "waits"),
+    [
+        (WhichParties(uuid4(), {}, ledger={"00" * 32: ""}), True),
+        (WhichParties(uuid4(), {}, cursor="erasures"), True),
+        (LedgerEvidence(1), True),
+        (WhichParties(uuid4(), {}), False),
+        (WhichParties(uuid4(), {}, ledger={"00" * 32: ""}, possession=[b""]), False),
+        (Decided([]), False),
+    ],
+    ids=["digests", "claims", "evidence", "question for a signature", "challenge", "decision"],
+)
+def test_periodic_letters_of_a_peer_take_turns_and_delay_no_request(
+    beta: Sender, monkeypatch: pytest.MonkeyPatch, content: Content, waits: bool
+) -> None:
+    slow, handled = LedgerEvidence(2), []
+
+    def deliver(letter: Content) -> None:
+        delivery.deliver(RELAY, beta.letterbox, beta.way.write(letter, now=int(timezone.now().timestamp())))
+
+    def handle(received: ReceivedLetter) -> None:
+        if received.content == slow:
+            deliver(content)
+        handled.append(received.content)
+
+    monkeypatch.setattr(delivery, "_handle", handle)
+    deliver(slow)
+    assert handled == ([slow, content] if waits else [content, slow])

@@ -5,13 +5,16 @@ from unittest.mock import Mock
 from uuid import uuid4
 
 import pytest
+from django.db.models import CharField
+from django.db.models.functions import Cast
 from django.utils import timezone
 
+from keys.models import KeyShare
 from keys.policies import attaching, editing
 from keys.policies.callers import remove_caller
 from peers.letters.kinds import Parties, Stated, WhichParties
 from peers.letters.opening import ReceivedLetter
-from peers.models import Activity, CallersChange, PeerParty
+from peers.models import Activity, CallersChange, Peer, PeerParty
 from peers.parties import exchange, queries, statements
 from peers.services.removing import peer_remove
 from tests.peers.plans.callers import granting
@@ -83,3 +86,16 @@ def test_only_a_later_statement_of_the_partys_own_vertex_counts(scene, sender, l
     for peer, callers, at in (("b", "a", now), (sender, "c", now + timedelta(seconds=later))):
         answer(scene, peer, Parties(uuid4(), statements=[Stated([party.hex()], scene.vertices(callers), at)]))
     assert PeerParty.objects.get(party=party).callers == scene.vertices("c" if counts else "a")
+
+
+def test_question_is_repeated_more_rarely_while_a_peer_writes_but_does_not_answer(scene):
+    scene.key()
+    now, times = timezone.now(), []
+    KeyShare.objects.update(activated_at=now - timedelta(hours=1))
+    Peer.objects.update(created_at=now - timedelta(days=1), letterbox=Cast("id", CharField()))
+    Activity.objects.update(last_contact=now, named_until=None)
+    for ask_at in (None, now - timedelta(hours=1)):
+        Activity.objects.update(ask_at=ask_at)
+        assert "b" in queries.take_peers_to_ask()
+        times.append(Activity.objects.get(peer__name="b").ask_at)
+    assert times[1] - times[0] >= timedelta(minutes=1) - timedelta(seconds=3)

@@ -1,4 +1,4 @@
-"""Tests of the backoff formulas, and of claiming due rows."""
+"""Tests of the backoff formulas, of claiming due rows, and of lanes."""
 
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
@@ -9,7 +9,7 @@ from django.db.models.functions import Now
 from django.utils import timezone
 
 from audit.models import Kit
-from vertex.scheduling import age_backoff, claim_due, exponential_backoff
+from vertex.scheduling import MAX_WAITING, Lanes, age_backoff, claim_due, exponential_backoff
 
 HOUR = timedelta(hours=1)
 
@@ -51,3 +51,28 @@ def test_locked_row_is_skipped():
     with ThreadPoolExecutor(1) as thread, transaction.atomic():
         Kit.objects.select_for_update().get(id="locked")
         assert thread.submit(claim_on_another_connection).result(timeout=20) == ["free"]
+
+
+@pytest.mark.parametrize(
+    ("meanwhile", "later"),
+    [([1, 2, 1, 0], [1, 2, 0]), (range(1, MAX_WAITING + 3), range(3, MAX_WAITING + 3))],
+    ids=["equal calls wait once", "a full lane drops its oldest calls"],
+)
+def test_busy_lane_leaves_its_calls_to_the_working_thread(meanwhile, later):
+    lanes, done = Lanes(), []
+
+    def first():
+        for number in meanwhile:
+            lanes.run("lane", done.append, number)
+        lanes.run("another lane", done.append, "at once")
+
+    lanes.run("lane", first)
+    assert done == ["at once", *later]
+
+
+def test_lane_is_free_after_an_error():
+    lanes, done = Lanes(), []
+    with pytest.raises(ValueError, match="invalid literal"):
+        lanes.run("lane", int, "text")
+    lanes.run("lane", done.append, 1)
+    assert done == [1]
