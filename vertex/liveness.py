@@ -176,7 +176,7 @@ def set_compared(*parties: bytes) -> None:
 
 
 def set_awaited(party: bytes) -> None:
-    """Record that a signature waits until this party is compared."""
+    """Record that a session waits until this party is compared."""
     connection().sadd(_name("awaited"), party)
 
 

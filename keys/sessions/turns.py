@@ -30,10 +30,10 @@ class Turns:
     def run(self, kind: str, session_id: UUID, is_reconciled: bool) -> None:
         """Run a session until it ends or has to wait.
 
-        While the vertex compares its database with the keystore (`is_reconciled` is false), only sign, and only with
-        keys that are compared. The end of the comparison queues the other sessions again.
+        While the vertex compares its database with the keystore (`is_reconciled` is false), only sign and reshare, and
+        only keys that are compared. The end of the comparison queues the other sessions again.
         """
-        if not (is_reconciled or _signs_with_compared_key(session_id)):
+        if not (is_reconciled or _uses_compared_key(session_id)):
             return
         if not self._free.acquire(blocking=False):
             self._waiting[session_id] = kind
@@ -51,9 +51,9 @@ class Turns:
                 dispatch(self._waiting.pop(longest), longest)
 
 
-def _signs_with_compared_key(session_id: UUID) -> bool:
-    signature = ProtocolSession.objects.filter(id=session_id, kind="sign")
-    party = signature.values_list("share__identity__public", flat=True).first()
+def _uses_compared_key(session_id: UUID) -> bool:
+    session = ProtocolSession.objects.filter(id=session_id, kind__in=("sign", "reshare"))
+    party = session.values_list("share__identity__public", flat=True).first()
     if party is None:
         return False
     if not (is_compared := compared(bytes(party))):

@@ -7,7 +7,7 @@ import json
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Set
 from contextlib import closing, contextmanager, suppress
-from itertools import islice
+from itertools import chain, islice
 from threading import Lock
 from typing import Any
 
@@ -21,7 +21,7 @@ from keys.calls.sealed_secrets import ensure_box
 from keys.exports.whole_key import restore_export_marks
 from keys.identity_switch import complete_switch
 from keys.keygen import receipts as keygen_receipts
-from keys.models import KeyShare, PairState, PartyIdentity
+from keys.models import KeyShare, PairState, PartyIdentity, ProtocolSession
 from keys.receipts import audit_heads
 from keys.receipts.storage_proofs import has_issued_keygen_receipt
 from keys.safeguards import host_changes
@@ -148,9 +148,12 @@ def _compare_parties(generations: Mapping[bytes, list[bytes]], over: "_Over") ->
 def _with_work(generations: Mapping[bytes, list[bytes]], over: "_Over") -> Iterator[tuple[bytes, list[bytes]]]:
     """Yield each party with its generations that are not over, and mark the parties without any as compared.
 
-    Parties for which signatures wait come first, because reading all records takes minutes in a large Vault.
+    Parties for which sessions wait come first, because reading all records takes minutes in a large Vault. They are
+    followed by those whose protocols have begun, because their deadlines run.
     """
-    left, in_order = dict(generations), iter(generations)
+    begun = ProtocolSession.objects.filter(finished_at=None, kind="reshare", state__in=("ready", "running"))
+    left = dict(generations)
+    in_order = chain(map(bytes, begun.values_list("share__identity__public", flat=True)), generations)
     while left:
         turn = {party: left.pop(party) for party in (*take_awaited(), *islice(in_order, _AT_ONCE)) if party in left}
         work = {party: [gid for gid in gids if not over.has(party, gid)] for party, gids in turn.items()}

@@ -3,6 +3,8 @@
 import threading
 from functools import partial
 from typing import Any
+from unittest.mock import Mock
+from uuid import UUID
 
 import pytest
 from django.db import connection
@@ -10,6 +12,7 @@ from django.utils import timezone
 
 from audit.models import Event
 from keys.models import ApiUser, KeyShare, PairState, PartyIdentity, ProtocolSession, Receipt, Statement
+from keys.sessions import turns
 from keys.sessions.turns import Turns
 from keys.shares import queries
 from keys.shares.erasure import material_destroy, share_key_exists
@@ -26,7 +29,7 @@ from reshare.services import reconcile
 from reshare.services.reconcile import NotDurable, check_durability
 from tests.life import Party, Vertex, in_parallel, start_blocked
 from tests.reshare.attempts import Attempt, check_invariants, old_quorum, old_share, old_states, public, take_snapshot
-from tests.reshare.requests import reshare
+from tests.reshare.requests import existing_request, new_quorum, request_fields, reshare
 from vertex.liveness import set_reconciled
 
 pytestmark = pytest.mark.check
@@ -105,6 +108,28 @@ def test_keys_for_which_signatures_wait_are_compared_first(vertex: Vertex, monke
     monkeypatch.setattr(reconcile, "_AT_ONCE", 2)
     reconcile.reconcile()
     assert seen == [in_order[-1], *in_order[:-1]]
+
+
+def test_reshare_runs_as_soon_as_its_own_party_is_compared(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
+    keys = [vertex.keygen("ab", 2) for _ in range(2)]
+    for key in keys:
+        reshare(vertex, key, [], 2)
+    in_order = list(dict.fromkeys(identity for identity, _ in acceptor_record.all_records()))
+    [key] = [key for key in keys if in_order[0] not in {party.identity for party in key}]
+    KeyShare.objects.filter(state="retiring").update(state="active")
+    room = vertex.room(2)
+    sessions = [existing_request(**request_fields(vertex, party, room), **new_quorum(key)).session_id for party in key]
+    set_reconciled(False)
+    has_run: list[list[bool]] = []
+
+    def runs(session_id: UUID) -> bool:
+        monkeypatch.setattr(turns, "run_next_session", run := Mock())
+        Turns("protocol", threads=1).run("reshare", session_id, False)
+        return run.called
+
+    monkeypatch.setattr(reconcile, "advance", lambda identity, gid: has_run.append(list(map(runs, sessions))))
+    reconcile.reconcile()
+    assert list(map(sum, has_run)) == [0, 1, 2, 2]
 
 
 def test_repeated_tasks_reconcile_only_once(marks: list[bool]) -> None:
