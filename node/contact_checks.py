@@ -27,7 +27,6 @@ def start_in_worker(sender: Any, **_: Any) -> None:
 def _ping_database() -> None:
     """Raise unless this process could work. A login alone would also pass without grants, or on a read-only server."""
     try:
-        queries.check_database()
-        queries.check_tables()
+        queries.check_database(with_tables=True)
     finally:
         connections.close_all()

@@ -2,6 +2,8 @@
 
 `listen` runs one round of jobs, called a sweep, every `VERTEX_SWEEP` seconds. The jobs run one after another in its
 main thread, so they leave slow work to Celery tasks. A job that fails is logged, and doesn't stop the others.
+
+A sweep first asks in one statement which jobs have work. A frequent job needs a condition in `node.queries` for that.
 """
 
 import math
@@ -13,7 +15,6 @@ from functools import partial
 
 import structlog
 from django.conf import settings
-from django.db.models import Q
 from psycopg.errors import DeadlockDetected, LockNotAvailable, QueryCanceled
 
 from audit import services as audit
@@ -27,7 +28,7 @@ from keys.receipts.audit_heads import compare_heads
 from keys.sessions.sweep import sweep as sweep_sessions
 from keys.shares.address_index import store_addresses
 from keys.shares.holdings import has_absent_shares, request_declarations
-from node.queries import has_unattended_work
+from node.queries import idle_jobs
 from peers import erasures, ledger, missing_shares, revived
 from peers.generations import withdraw_futile_decisions
 from peers.letters.letterboxes import request_letterboxes
@@ -44,7 +45,9 @@ from reshare.backups.passes import request_backup_sweep
 from reshare.engine.losses import wake_lost
 from reshare.orders import bulk_deletions, wake
 from reshare.orders.kept_backups import review_decisions
+from reshare.protocol.attempts import request_missed
 from reshare.services import clean_up, recover_shares, restore_backup
+from reshare.services.check_waiting import request_check
 from reshare.tasks import reconcile_task, recover_task
 from vertex import redis_commands
 from vertex.celery import enqueue
@@ -74,7 +77,6 @@ class Job:
     run: Callable[[], object]
     needs: Reconciled = Reconciled.PARTLY
     every: int = 1  # sweeps
-    only_if: Callable[[], bool] = lambda: True  # checked once per sweep, however many jobs share it
     in_batches: bool = False  # if so, `run` returns whether work is left, and then runs in the next sweep too
 
 
@@ -93,20 +95,13 @@ def _delete_expired_rows() -> bool:
     return max(retention.delete_expired().values()) >= retention.BATCH
 
 
-def _has_peers() -> bool:
-    return Peer.objects.exists()
-
-
-def _lacks_letterbox() -> bool:
-    return Peer.objects.filter(Q(letterbox=None) | Q(letterbox_secret=None)).exists()
-
-
 _housekeeping = partial(Job, needs=Reconciled.FULLY, every=15)
+_deleting = partial(_housekeeping, every=60)
 
 JOBS = (
     Job("reconciliation", _request_reconciliation, needs=Reconciled.NOT_YET),
-    Job("lost-requests", worker_calls.requeue_lost_calls, needs=Reconciled.FULLY, only_if=has_unattended_work),
-    Job("sessions", sweep_sessions, only_if=has_unattended_work),
+    Job("lost-requests", worker_calls.requeue_lost_calls, needs=Reconciled.FULLY),
+    Job("sessions", sweep_sessions),
     Job("webhooks", webhooks.schedule_due_deliveries),
     Job("audit-heads", compare_heads),
     Job("reshares", wake.sweep, needs=Reconciled.FULLY),
@@ -114,15 +109,15 @@ JOBS = (
     Job("signing-requests", replies.sweep),  # also without peers, because the last one may just have been removed
     Job("plans", waking.sweep),
     Job("scheduled-refreshes", starting.sweep),
-    Job("letterboxes", request_letterboxes, only_if=_lacks_letterbox),
-    Job("awaited-decisions", awaited.sweep, only_if=_has_peers),
-    Job("revived-decisions", revived.sweep, only_if=_has_peers),
-    Job("party-names", parties.sweep, only_if=_has_peers),
-    Job("erasure-claims", erasures.sweep, only_if=_has_peers),
-    Job("share-reports", missing_shares.sweep, only_if=_has_peers),
-    Job("peer-alarms", unfinished.forgive, only_if=_has_peers),
-    Job("peer-refusals", store_refusals, only_if=_has_peers),
-    Job("ledger", lambda: ledger.sweep(has_peers=_has_peers())),
+    Job("letterboxes", request_letterboxes),
+    Job("awaited-decisions", awaited.sweep),
+    Job("revived-decisions", revived.sweep),
+    Job("party-names", parties.sweep),
+    Job("erasure-claims", erasures.sweep),
+    Job("share-reports", missing_shares.sweep),
+    Job("peer-alarms", unfinished.forgive),
+    Job("peer-refusals", store_refusals),
+    Job("ledger", lambda: ledger.sweep(has_peers=Peer.objects.exists())),
     Job("payments", sweep_payments),
     Job("payment-notes", partial(merge_notes, batches=2)),  # few, because the next sweep's sessions wait
     _housekeeping("restore-agreements", restore_backup.requeue_lost_agreements),
@@ -130,17 +125,19 @@ JOBS = (
     _housekeeping("declarations", request_declarations),
     _housekeeping("automatic-backups", request_backup_sweep),
     _housekeeping("lost-reshares", wake_lost),
+    _housekeeping("missed-attempts", request_missed),
+    _housekeeping("waiting-reshares", request_check, every=30),
     _housekeeping("sealed-secrets", sealed_secrets.request_renewal),
-    _housekeeping("old-rule-questions", delete_old_questions),
+    _deleting("old-rule-questions", delete_old_questions),
     _housekeeping("decision-expiry", expire_decisions),
     _housekeeping("kept-backups", review_decisions),
     _housekeeping("futile-decisions", withdraw_futile_decisions),
     _housekeeping("renewal", renewal.request_steps),
-    _housekeeping("old-plans", delete_old_plans),
+    _deleting("old-plans", delete_old_plans),
     _housekeeping("counted-refusals", audit.record_counted_refusals),
     _housekeeping("own-audit-head", request_head),
-    _housekeeping("old-payments", delete_old_payments, in_batches=True),
-    _housekeeping("retention", _delete_expired_rows, in_batches=True),
+    _deleting("old-payments", delete_old_payments, in_batches=True),
+    _deleting("retention", _delete_expired_rows, in_batches=True),
     _housekeeping("old-sessions", clean_up.request_clean_up, in_batches=True),
     _housekeeping("address-index", store_addresses, in_batches=True),
     _housekeeping("payment-history", maintain_history, in_batches=True),
@@ -160,7 +157,7 @@ def run_jobs(jobs: Iterable[Job]) -> list[Job]:
     same reason, all jobs together wait only once for a silent relay.
     """
     progress = Reconciled.FULLY if reconciled() else Reconciled.PARTLY if partly_reconciled() else Reconciled.NOT_YET
-    conditions: dict[Callable[[], bool], bool] = {}
+    idle = _idle_jobs() if progress > Reconciled.NOT_YET else set()
     postponed: list[Job] = []
     successes: list[str | float] = []
     for job in jobs:
@@ -168,9 +165,7 @@ def run_jobs(jobs: Iterable[Job]) -> list[Job]:
             postponed.append(job)
             continue
         try:
-            if job.only_if not in conditions:
-                conditions[job.only_if] = job.only_if()
-            if conditions[job.only_if] and job.run() and job.in_batches:
+            if job.name not in idle and job.run() and job.in_batches:
                 postponed.append(job)
         except Exception as error:
             if _is_outage(error):
@@ -182,6 +177,17 @@ def run_jobs(jobs: Iterable[Job]) -> list[Job]:
     if successes:
         redis_commands.send(("HSET", _successes_key(), *successes))
     return postponed
+
+
+def _idle_jobs() -> set[str]:
+    """Return the names of the jobs without work. If that query fails, let each job find out by itself."""
+    try:
+        return idle_jobs()
+    except Exception as error:
+        if _is_outage(error):
+            raise
+        log.exception("job_failed", job="idle-jobs")
+        return set()
 
 
 def _is_outage(error: Exception) -> bool:

@@ -66,6 +66,7 @@ class Reshare(models.Model):
 
         waiting -> running -> voting -> committed -> complete -> clean
         waiting -> failed                          a hello message is missing: there is no rid, and nothing has changed
+        failed -> running                          the hello has arrived late, so this party must vote to abort
         running, voting -> aborted
         aborted -> complete                        other parties prove that the attempt is complete
         running, voting, committed -> superseded   another attempt to replace these shares is complete
@@ -152,6 +153,8 @@ class Reshare(models.Model):
     reached = models.JSONField(default=list, db_default=[])
     outside = models.JSONField(default=list, db_default=[])  # those (hex) whose letters say that they lack the room
     receipts_passed_on = models.PositiveIntegerField(default=0, db_default=0)  # reshare.engine.outside_room
+    # The number of receipts that the status covers, once the attempt is aborted (`Snapshot.closed`).
+    receipts_applied = models.PositiveIntegerField(default=0, db_default=0)
     created_at = models.DateTimeField(auto_now_add=True)
     committed_at = models.DateTimeField(null=True)
     erased_at = models.DateTimeField(null=True)
@@ -161,7 +164,8 @@ class Reshare(models.Model):
     lost_at = models.DateTimeField(null=True)
     # The time from which this party needs no more receipts about the attempt.
     ended_at = models.DateTimeField(null=True)
-    poll_at = models.DateTimeField(null=True)  # when `sweep` next wakes a worker, if no session is running
+    # When a worker next looks at the attempt if no session is running, and else the end of its postponed polls.
+    poll_at = models.DateTimeField(null=True)
 
     class Meta:
         constraints = [

@@ -13,6 +13,8 @@ from reshare.engine.missing_shares import check_share
 from reshare.ledger.decisions import declare_stated
 from reshare.ledger.kits import journal_kit_task
 from reshare.models import Reshare
+from reshare.protocol.attempts import missed_attempts_task
+from reshare.services.check_waiting import check_waiting_task
 from reshare.services.clean_up import clean_up_task
 from reshare.services.delete_share import delete_task
 from reshare.services.reconcile import reconcile, reconcile_lock
@@ -63,7 +65,7 @@ def recover_task() -> None:
 
 @shared_task(name="reshare.reconcile")
 def reconcile_task() -> None:
-    """Compare database, keystore and journal. Until this has succeeded, workers only sign with compared keys.
+    """Compare database, keystore and journal. Until this has succeeded, workers only use compared keys.
 
     `listen` queues this task repeatedly. The lock keeps two runs from creating the same lost rows twice.
     """

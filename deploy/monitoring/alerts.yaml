@@ -160,7 +160,7 @@ groups:
           summary: "{{ $labels.vertex }} can't read some metrics, so their alerts can't fire."
           description: Look for metrics_not_read in the log.
           manual: docs/run/monitoring.md#logs
-      # The slowest jobs run every 15 × VERTEX_SWEEP, so raise the limit if that setting is above 40 seconds.
+      # The slowest jobs run every 60 × VERTEX_SWEEP, so raise the limit if that setting is above 8 seconds.
       - alert: VertexJobFailing
         expr: |
           max by (vertex, name) (vertex_job_success_age_seconds) > 600

@@ -2,6 +2,7 @@
 
 import uuid
 from collections.abc import Mapping, Sequence
+from datetime import datetime
 from typing import Any, TypedDict, cast
 
 from django.db import models
@@ -140,6 +141,7 @@ class ProtocolSession(models.Model):
     awaited = 0
     parks_at_once = False  # whether the key may wait for a decision or a proof instead of receipts. Not stored either.
     outgoing: Sequence[bytes] = ()  # challenges and proofs of possession for the room. Not stored either.
+    deadline_at: datetime | None = None  # the key's next deadline, at which to poll. Not stored either.
     has_losses = False  # whether a party is recorded as lost, so that the room may never settle. Not stored either.
 
     class Meta:

@@ -1,7 +1,7 @@
 """The interface and the registry of session handlers. Each kind of session, such as signing, has one handler."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from datetime import timedelta
 from typing import Any, ClassVar
 
@@ -138,9 +138,9 @@ class ReplayedHandler(SessionHandler):
         """Return whether a receipt from an expected signer is of a kind that belongs to this session."""
         return True
 
-    def keeps_other_receipt(self, session: ProtocolSession, receipt: Receipt) -> bool:
-        """Return whether to store a receipt that this session does not expect."""
-        return False
+    def store_other_receipts(self, session: ProtocolSession, verified: Mapping[bytes, Receipt]) -> list[bytes]:
+        """Store those of the unexpected receipts that this session needs. Return the new ones."""
+        return []
 
     def receive_early_receipt(self, session: ProtocolSession, lease: Lease, receipt: bytes) -> None:
         """Handle a receipt that arrived while the protocol still runs. Its signature is not verified yet.

@@ -25,14 +25,15 @@ from django.db import connection, transaction
 
 from keys.models import ProtocolSession
 from keys.receipts import receipts
-from keys.sessions import failover, queries
+from keys.sessions import failover, queries, relays
 from keys.sessions.exchanges import exchange
 from keys.sessions.failure_notices import FailureNotice, read_notices
 from keys.sessions.handler import replayed_handler_of
 from keys.sessions.lease import Lease
 from keys.sessions.move_batches import commit_all, together
+from keys.sessions.relay_health import Service, watching
 from keys.sessions.rooms import is_unknown_room, restore_room
-from relay.client import Exchanged, Message, RelayRefused, RelayUnavailable
+from relay.client import PROTOCOL_SLOT, Exchanged, Message, RelayRefused, RelayUnavailable
 
 RECEIPT, STATEMENT, LEDGER = "receipt/", "statement/", "ledger/"
 SETTLED = "settled"  # name of the unsigned message by which a party says that it no longer needs the room
@@ -116,6 +117,21 @@ def exchange_receipts(session: ProtocolSession, lease: Lease, *, wait: float, se
             break
         result += take(*found, all_posted)
     return result
+
+
+def may_have_news(session: ProtocolSession) -> bool:
+    """Return whether an exchange could bring or restore a message. This needs no lease and no database."""
+    party = bytes(session.share.identity.public).hex()
+    for url in (session.relay, *failover.further_relays(session)):
+        is_own = url == session.relay
+        try:
+            with watching(url, Service.ROOMS):
+                answer = relays.relay(url).exchange(session.room, party=party, after=session.cursor if is_own else "")
+        except (RelayRefused, RelayUnavailable):
+            return True
+        if any(is_own or message.session not in (PROTOCOL_SLOT, *session.posted) for message in answer.messages):
+            return True
+    return False
 
 
 def _take_answer(
@@ -259,7 +275,7 @@ def _store_receipts(received: Iterable[bytes], session: ProtocolSession, signers
     All other receipts are dropped. Otherwise strangers could fill the database, because anybody can create identities
     and sign receipts.
     """
-    handler, expected, others = replayed_handler_of(session), {}, []
+    handler, expected, unexpected = replayed_handler_of(session), {}, {}
     for encoded in received:
         try:
             receipt = receipts.parse(encoded)
@@ -267,6 +283,7 @@ def _store_receipts(received: Iterable[bytes], session: ProtocolSession, signers
             continue
         if receipt.party.hex() in signers.get(receipt.subject, ()) and handler.accepts_receipt(receipt):
             expected[encoded] = receipt
-        elif handler.keeps_other_receipt(session, receipt) and receipts.store(encoded, receipt):
-            others.append(encoded)
+        else:
+            unexpected[encoded] = receipt
+    others = handler.store_other_receipts(session, unexpected) if unexpected else []
     return receipts.store_all(expected) + others

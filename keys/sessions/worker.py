@@ -326,6 +326,7 @@ def seed_destroy(session: ProtocolSession, lease: Lease) -> None:
 
 def _pause(session: ProtocolSession) -> timedelta:
     """Return the time after which a waiting session is retried. Older sessions are retried less often."""
-    age = (clock.now() - session.created_at).total_seconds()
-    longest = MAX_PAUSE_SETTLED if SETTLED in session.posted else MAX_PAUSE
-    return timedelta(seconds=age_backoff(age / 10, settings.VERTEX_SWEEP, longest))
+    now, longest = clock.now(), MAX_PAUSE_SETTLED if SETTLED in session.posted else MAX_PAUSE
+    age = (now - session.created_at).total_seconds()
+    pause = timedelta(seconds=age_backoff(age / 10, settings.VERTEX_SWEEP, longest))
+    return pause if session.deadline_at is None else min(pause, session.deadline_at - now)

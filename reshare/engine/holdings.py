@@ -11,7 +11,10 @@ from datetime import UTC, datetime
 from functools import partial
 from uuid import UUID
 
+from django.db import transaction
+
 from audit import declarations
+from audit import services as audit
 from audit.holdings import awaited, standing
 from audit.models import Holding
 from audit.queries import mark_replaced_later
@@ -43,13 +46,19 @@ from reshare.rule.types import Kind
 State = Reshare.State
 
 
+def declare_if_unerased(snapshot: Snapshot) -> None:
+    """Declare that this party's old share exists, if a DELETED in its name says otherwise."""
+    view = snapshot.view
+    if view.old_key and snapshot.old_share is not None and deletions_of(view.gid, [view.me], snapshot.signed):
+        with transaction.atomic(savepoint=False), audit.recorded_last():
+            declare_unerased(snapshot.old_share)
+
+
 def update_holdings(
     row: Reshare, state: Reshare.State, alarms: Collection[str], snapshot: Snapshot, expected: Mapping[bytes, str]
 ) -> None:
     """Bring the ledger up to date with an attempt that has reached `state`. `row` still has its earlier state."""
     view = snapshot.view
-    if view.old_key and snapshot.old_share is not None and deletions_of(view.gid, [view.me], snapshot.signed):
-        declare_unerased(snapshot.old_share)
     if row.rid in view.facts.completed:
         if row.completed_at is None:
             mark_replaced_later(row.identity_id, gid=view.gid, new_gid=bytes(row.new_gid or b""))

@@ -62,6 +62,11 @@ def pass_on_receipts(snapshot: Snapshot) -> None:
         row.receipts_passed_on = known
 
 
+def awaits_first_letter(row: Reshare, snapshot: Snapshot) -> bool:
+    """Return whether `pass_on_receipts` would now begin the letters about an attempt."""
+    return not row.receipts_passed_on and _may_have_party_outside(row, snapshot)
+
+
 def _has_party_outside(row: Reshare, snapshot: Snapshot) -> bool:
     if row.session_id is None:  # after a restore, this party has only its own receipts
         return row.digest is not None

@@ -50,14 +50,15 @@ def _exchange_new(row: Reshare, snapshot: Snapshot) -> bool:
     is_open = row.may_complete and (rid not in facts.aborted or rid in facts.committed)
     due = due_among(stored.values(), topic, snapshot.now) if is_open else []
     has_news = is_open and _vouch_for_new(topic, snapshot, due)
-    snapshot.holders[rid] = snapshot.new_holders(rid, records_of_new(row))
+    records = records_of_new(row, has_losses=snapshot.has_losses)
+    snapshot.holders[rid] = snapshot.new_holders(rid, records)
     if not is_open:
         challenges.withdraw(topic, own)
     elif (asked := challenges.ask_new_holders(topic, own, snapshot)) is not None:
         own, has_news = asked, True
     if row.wants_proofs:
         Reshare.objects.filter(id=row.id).update(wants_proofs=False)
-    unasked = ShareReport.objects.filter(gid=topic.gid, party=topic.me)
+    unasked = (report for report in records.reports if report.party == topic.me)
     _send(topic, snapshot, [*_signed(unasked), *_for_room(own, stored.values())], due, has_news=has_news)
     return bool(due) or row.wants_proofs
 

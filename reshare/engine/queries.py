@@ -37,6 +37,7 @@ class FoundAttempt(NamedTuple):
     has_old_proofs: bool  # whether the old holders are being challenged, or one has reported that its share is gone
     is_waiting: bool | None  # `Deletion.is_waiting` of this party's row
     brake: str | None  # what suspends this party's confirmation
+    has_holdings: bool  # whether the ledger lists a share or a copy of its new generation
 
 
 def attempts_of_each(shares: Sequence[tuple[bytes, bytes]]) -> list[list[FoundAttempt]]:
@@ -55,7 +56,9 @@ def attempts_of_each(shares: Sequence[tuple[bytes, bytes]]) -> list[list[FoundAt
                         WHERE report.gid = attempt.gid AND (missing_at IS NOT NULL OR report.state = 'erased'))
                OR EXISTS (SELECT FROM reshare_proofchallenge WHERE subject = attempt.gid AND identity_id = identity.id
                              AND (message IS NOT NULL OR is_queued)),
-               deletion.is_waiting, {BRAKE}
+               deletion.is_waiting, {BRAKE},
+               EXISTS (SELECT FROM audit_holding AS held WHERE held.key_id = identity.id
+                          AND held.gid IN (attempt.new_gid, attempt.rid) AND held.ended_at IS NULL)
           FROM reshare_reshare AS attempt
           JOIN keys_partyidentity AS identity ON identity.id = attempt.identity_id
           LEFT JOIN keys_keyshare AS old ON old.id = old_share_id

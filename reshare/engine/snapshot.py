@@ -3,7 +3,8 @@
 They are read from the database, the keystore with its journal, and the receipts.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
@@ -17,7 +18,7 @@ from mpc.reshare import verify_hellos
 from reshare.engine import queries
 from reshare.engine.missing_shares import is_given_up
 from reshare.evidence import acceptor_record, other_attempts
-from reshare.evidence.counting import attempt_of, converted, held_rule_receipts, rule_receipts
+from reshare.evidence.counting import attempt_of, converted, rule_receipts
 from reshare.models import Reshare
 from reshare.orders import sharing_orders
 from reshare.possession.old_quorum import OldQuorum, old_quorum, records_of_old
@@ -57,6 +58,7 @@ class Snapshot:
     now: datetime  # time of the database server when the snapshot was taken
     signed: Sequence[receipts.Receipt] = ()  # the receipts of `view` with their bodies, and some that don't count
     has_losses: bool = False  # whether a party of an attempt is recorded as lost, robbed or refusing
+    closed: Set[bytes] = frozenset()  # the aborted attempts that have left nothing, and whose rows are up to date
     checks: dict[bytes, dict[bytes, ShareCheck]] = field(default_factory=dict)  # of read-backs, by `gid` and party
     # The following are by `rid`, and only for attempts in which the new holders' proofs matter now.
     holders: dict[bytes, list[ShareHolder]] = field(default_factory=dict)
@@ -130,9 +132,9 @@ def _snapshot(identity: bytes, gid: bytes, found: list[queries.FoundAttempt], he
             row, [signed_receipt for signed_receipt in signed if signed_receipt.subject == rid]
         )
     ]
-    others, more = _attempts_without_row(
-        [receipt for receipt in signed if receipt.subject not in rows], rows, record.issued
-    )
+    # Skip receipts with k = 0. They belong to the key generation that made these shares, not to a reshare attempt.
+    unknown = [receipt for receipt in signed if receipt.subject not in rows and receipt.k > 0]
+    others, more = _attempts_without_row(unknown, held, rows, record.issued)
     view = View(
         me=identity,
         gid=gid,
@@ -155,7 +157,24 @@ def _snapshot(identity: bytes, gid: bytes, found: list[queries.FoundAttempt], he
     keys_left = attests and old_share is not None and session_keys_left(old_share)
     suspended = frozenset(each.rid for each in found if each.brake)
     view = replace(view, orders=_orders(view, rows, has_orders), suspended=suspended, session_keys_left=keys_left)
-    return Snapshot(view, rows, old_share, now, signed, any(attempt.has_losses for attempt in found))
+    closed = frozenset() if unknown else _closed(view, found, signed)  # an unknown attempt's alarms need a row
+    return Snapshot(view, rows, old_share, now, signed, any(attempt.has_losses for attempt in found), closed)
+
+
+def _closed(view: View, found: list[queries.FoundAttempt], signed: list[receipts.Receipt]) -> frozenset[bytes]:
+    """Return the aborted attempts whose status nothing can have changed. The commit rule still sees all of them."""
+    if view.acceptor.restored or view.facts.conflicted:
+        return frozenset()
+    counts = Counter(receipt.subject for receipt in signed)
+
+    def is_closed(attempt: queries.FoundAttempt) -> bool:
+        rid, row = attempt.rid, attempt.row
+        has_ended = row.state == Reshare.State.ABORTED and row.ended_at is not None and row.lost_at is None
+        is_current = row.receipts_applied == counts[rid] and not (row.alarms or row.conflicts or row.wants_proofs)
+        has_shares = attempt.has_holdings or rid in view.new_keys or guards.waiting(view, attempt_of(row))
+        return has_ended and is_current and not has_shares and not (attempt.has_losses and row.old_share is None)
+
+    return frozenset(attempt.rid for attempt in found if is_closed(attempt)) & view.facts.aborted - view.facts.committed
 
 
 def _with_evidence(snapshot: Snapshot, found: list[queries.FoundAttempt]) -> Snapshot:
@@ -204,9 +223,12 @@ def _with_new_holders(
     for attempt in found:
         row, is_wanted, has_records = attempt.row, attempt.rid in proving, attempt.has_proofs or attempt.has_losses
         is_own_gone = row.new_share is not None and attempt.rid not in view.new_keys and row.state in Reshare.OPEN
+        if attempt.rid in snapshot.closed and not is_wanted:
+            continue
         if row.new_gid is None or not (is_wanted or is_own_gone or has_records or row.wants_proofs):
             continue
-        gid, records = bytes(row.new_gid), records_of_new(row) if has_records else Records()
+        gid = bytes(row.new_gid)
+        records = records_of_new(row, has_losses=attempt.has_losses) if has_records else Records()
         if is_wanted and view.me.hex() in row.new_parties:
             snapshot.checks[gid] = {view.me: ShareCheck(row.new_share, check_own(row.new_share))}
         holders = snapshot.new_holders(attempt.rid, records)
@@ -291,20 +313,24 @@ def _new_state(row: Reshare) -> New | None:
 
 
 def _attempts_without_row(
-    signed: list[receipts.Receipt], rows: dict[bytes, Reshare], issued: frozenset[Receipt]
+    unknown: list[receipts.Receipt],
+    held: list[receipts.Receipt],
+    rows: dict[bytes, Reshare],
+    issued: frozenset[Receipt],
 ) -> tuple[list[Attempt], list[Receipt]]:
     """Return attempts that have no row on this vertex, and the receipts about them that the commit rule needs.
 
     A row is missing if this party takes no part in the attempt, or if a restored database has lost the row.
+    `unknown` are the old parties' receipts about such attempts, and `held` all receipts about the generation.
     """
-    # Skip receipts with k = 0. They belong to the key generation that made these shares, not to a reshare attempt.
-    unknown = [receipt for receipt in signed if receipt.k > 0]
     others = (
         other_attempts.attempts_from_preimages(rows.values(), {receipt.subject for receipt in unknown})
         if unknown
         else []
     )
-    counted = [receipt for other in others for receipt in held_rule_receipts(bytes(other.rid or b""), other)]
+    counted = [
+        receipt for other in others for receipt in rule_receipts(other, (x for x in held if x.subject == other.rid))
+    ]
     # This vertex knows some attempts only from receipts. The commit rule needs the promises among these receipts. It
     # also needs this party's own receipts, or else the party would sign them again.
     counted += [receipt for receipt in map(converted, unknown) if receipt.mode is not None or receipt in issued]

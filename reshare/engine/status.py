@@ -10,7 +10,7 @@ from mpc.identity import encode_keygen_id
 from reshare import webhook_events
 from reshare.engine import deletions, queries
 from reshare.engine.alarms import alarms_of
-from reshare.engine.holdings import awaits_failures, has_parked_shares, update_holdings
+from reshare.engine.holdings import awaits_failures, declare_if_unerased, has_parked_shares, update_holdings
 from reshare.engine.losses import Losses, losses_of, report_change
 from reshare.engine.snapshot import Snapshot
 from reshare.engine.suspension import update_suspension
@@ -132,9 +132,11 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
     waiting = []
     _record_conflicts(snapshot)
     update_suspension(snapshot)
+    if snapshot.rows:
+        declare_if_unerased(snapshot)
     for attempt in snapshot.view.attempts:
         row = snapshot.rows.get(attempt.rid)
-        if row is None:
+        if row is None or attempt.rid in snapshot.closed:
             continue
         state = state_of(row, attempt, snapshot.view)
         has_ended = row.state in Reshare.OPEN and state not in Reshare.OPEN
@@ -153,6 +155,9 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
             changes |= {field: None for field in ("lost_at", "ended_at") if getattr(row, field) and not reached[field]}
         if row.erased_at is None and row.old_share is not None and row.old_share.erased_at is not None:
             changes["erased_at"] = row.old_share.erased_at
+        known = sum(1 for receipt in snapshot.signed if receipt.subject == row.rid)
+        if state == State.ABORTED and known != row.receipts_applied:
+            changes["receipts_applied"] = known
         signers = expected_in(row, snapshot)
         if (unsigned := unsigned_parties(row, snapshot, signers)) != row.unsigned:
             row.unsigned = changes["unsigned"] = unsigned

@@ -6,7 +6,8 @@ A party that takes part in another attempt to replace the same shares needs two 
 * DELETED receipts can prove that an attempt is complete, which ends all other attempts.
 """
 
-from collections.abc import Collection
+from collections import Counter
+from collections.abc import Collection, Mapping
 
 from keys.models import Statement
 from keys.receipts import receipts
@@ -28,6 +29,18 @@ def is_promise_to_sharing(receipt: receipts.Receipt, row: Reshare) -> bool:
 def below_receipt_limit(receipt: receipts.Receipt) -> bool:
     """Return whether fewer than MAX_PER_SIGNER PROMISED receipts of the same signer and `gid` are stored."""
     return len(_promises(receipt.gid, [receipt.party])) < receipts.MAX_PER_SIGNER
+
+
+def store_promises(row: Reshare, verified: Mapping[bytes, receipts.Receipt]) -> list[bytes]:
+    """Store the old parties' promises among these receipts, up to each party's limit. Return the new ones."""
+    promises = {encoded: receipt for encoded, receipt in verified.items() if is_promise_to_sharing(receipt, row)}
+    known = dict(_promises(bytes(row.gid or b""), [each.party for each in promises.values()])) if promises else {}
+    counts, new = Counter(receipt.party for receipt in known.values()), {}
+    for encoded, receipt in promises.items():
+        if encoded not in known and counts[receipt.party] < receipts.MAX_PER_SIGNER:
+            counts[receipt.party] += 1
+            new[encoded] = receipt
+    return receipts.store_all(new)
 
 
 def promises_to_others(row: Reshare) -> list[tuple[bytes, receipts.Receipt]]:

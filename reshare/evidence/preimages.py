@@ -61,7 +61,7 @@ def stored_preimage(rid: bytes) -> bytes | None:
     A dishonest party can make a second valid description of an attempt. Prefer the one whose digest this vertex has
     accepted.
     """
-    return queries.preimage_accepted_or_first(rid)
+    return queries.preimages_accepted_or_first([rid]).get(rid)
 
 
 def public_share(statement: ReshareStatement, party: bytes) -> bytes | None:

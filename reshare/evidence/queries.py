@@ -1,5 +1,7 @@
 """The SQL that reads the signed descriptions of attempts (preimages)."""
 
+from collections.abc import Iterable
+
 from keys.models import Statement
 from vertex.postgres.rows import fetch, select
 
@@ -9,10 +11,10 @@ def statements_with_digest(digest: bytes) -> list[Statement]:
     return select(Statement, "digest = %s", [digest])
 
 
-def preimage_accepted_or_first(rid: bytes) -> bytes | None:
-    """Return the description whose digest is in the attempt's row, else the first that was stored, else None."""
+def preimages_accepted_or_first(rids: Iterable[bytes]) -> dict[bytes, bytes]:
+    """Return, by `rid`, the description whose digest is in the attempt's row, else the first that was stored."""
     query = """
-        SELECT preimage FROM keys_statement AS known WHERE subject = %s
-         ORDER BY EXISTS (SELECT FROM reshare_reshare WHERE rid = subject AND digest = known.digest) DESC, id LIMIT 1
+        SELECT DISTINCT ON (subject) subject, preimage FROM keys_statement AS known WHERE subject = ANY(%s::bytea[])
+         ORDER BY subject, EXISTS (SELECT FROM reshare_reshare WHERE rid = subject AND digest = known.digest) DESC, id
     """
-    return next((preimage for (preimage,) in fetch(query, [rid])), None)
+    return dict(fetch(query, [list(rids)]))

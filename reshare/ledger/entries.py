@@ -3,8 +3,8 @@
 An entry proves itself, so its carrier needs no trust. `reshare.ledger.intake` verifies it.
 """
 
-from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date
@@ -18,18 +18,22 @@ from msgspec import Meta
 
 from audit import declarations
 from audit.models import Holding
-from audit.queries import declarations_about
 from keys.erasures.facts import Claim
-from keys.models import KeyShare, Statement
+from keys.models import KeyShare
 from keys.receipts import receipts
+from keys.receipts.queries import receipts_of_each
+from keys.receipts.signed import parse_unverified
 from keys.shares.kits import read_kits
 from mpc.hashing import TH
 from reshare.backups.replacement import backups_for_leavers
 from reshare.evidence import preimages
 from reshare.evidence.counting import attempt_of, rule_receipts
+from reshare.evidence.queries import preimages_accepted_or_first
+from reshare.ledger import queries
 from reshare.ledger.kits import StandingKit, with_drills
 from reshare.models import Reshare
 from reshare.possession.carried_reports import signed_reports
+from reshare.proofs.shares_left import parties_with_new_shares
 from reshare.rule import facts
 from vertex.errors import ApiError
 
@@ -64,25 +68,30 @@ class GenerationEvidence:
     gid: bytes
 
     @cached_property
+    def encoded(self) -> dict[bytes, receipts.Receipt]:
+        """The receipts about this generation by their encoding, the oldest first."""
+        return {encoded: parse_unverified(encoded) for encoded in receipts_of_each([self.gid])[0]}
+
+    @cached_property
     def signed(self) -> list[receipts.Receipt]:
         """The receipts about this generation."""
-        return receipts.find_by_gids([self.gid])[0]
+        return list(self.encoded.values())
+
+    @cached_property
+    def _preimages(self) -> dict[bytes, bytes]:
+        rids = {receipt.subject for receipt in self.signed if receipt.k}
+        return preimages_accepted_or_first(rids) if rids else {}
 
     @cached_property
     def attempts(self) -> list[Reshare]:
         """An unsaved row for each described attempt to replace this generation."""
-        rids = {receipt.subject for receipt in self.signed if receipt.k}
-        public_keys = KeyShare.objects.filter(identity=self.key_id).exclude(public_key=None)
-        own = {
-            (self.gid, bytes(public_key or b"")) for public_key in public_keys.values_list("public_key", flat=True)[:1]
-        }
         found = []
-        for rid in sorted(
-            set(map(bytes, Statement.objects.filter(subject__in=rids).values_list("subject", flat=True)))
-        ):
+        for _, preimage in sorted(self._preimages.items()):
             with suppress(ApiError):  # a dishonest party has signed a receipt about a key generation
-                found.append(preimages.unsaved_row(preimages.verified_statement(preimages.stored_preimage(rid) or b"")))
-        return [row for row in found if (row.gid, row.public_key) in own]
+                found.append(preimages.unsaved_row(preimages.verified_statement(preimage)))
+        shares = KeyShare.objects.filter(identity=self.key_id).exclude(public_key=None)
+        public_key = shares.values_list("public_key", flat=True).first() if found else None
+        return [row for row in found if (row.gid, row.public_key) == (self.gid, bytes(public_key or b""))]
 
     @cached_property
     def facts(self) -> facts.Facts:
@@ -120,7 +129,7 @@ class GenerationEvidence:
             for row in self.stored
             for receipt in _about(row, self.signed)
         }
-        reports = (report for row in self._open for report in signed_reports(row))
+        reports = signed_reports(*self._open)
         missing = {(bytes(report.gid), bytes(report.party)) for report in reports if report.is_missing}
         return TH("attempts", msgspec.msgpack.encode([sorted(signed), sorted(missing)])).hex() if signed else ""
 
@@ -130,9 +139,29 @@ class GenerationEvidence:
         return [row for row in self.stored if row.rid not in decided]
 
     @cached_property
+    def _holdings(self) -> list[Holding]:
+        """This generation's holdings in the ledgers of all keys of this vertex."""
+        return list(Holding.objects.filter(origin=self.gid).order_by("serial"))
+
+    @cached_property
+    def cleared(self) -> set[bytes]:
+        """The new generations (`gid`) of the aborted attempts that have left nothing, according to any key's ledger.
+
+        They need no rows in this key's ledger. A joiner has a new key for each attempt, and would copy all each time.
+        """
+        by_gid = defaultdict[bytes, list[Holding]](list)
+        for holding in self._holdings:
+            by_gid[bytes(holding.gid)].append(holding)
+        aborted = (row for row in self.decided if row.rid in self.facts.aborted - self.facts.completed)
+        new = {bytes(row.new_gid or b""): row for row in aborted}
+        return {gid for gid, row in new.items() if _has_left_nothing(row, by_gid[gid], self.signed)}
+
+    @cached_property
     def declared(self) -> list[bytes]:
-        """The encoded declarations."""
-        return declarations_about(self.key_id, self.gid)
+        """The encoded declarations, including the other keys' about `cleared` generations."""
+        rows = [row for row in self._holdings if row.declaration]
+        last = {row.place: row for row in rows if row.key_id == self.key_id or bytes(row.gid) in self.cleared}
+        return sorted(bytes(row.declaration or b"") for row in last.values())
 
     @cached_property
     def later_backups(self) -> list[bytes]:
@@ -188,10 +217,15 @@ class GenerationEvidence:
         `with_open` adds the attempts without an outcome.
         """
         making = Reshare.objects.filter(identity=self.key_id, new_gid=self.gid, ended_at=None)
-        yield from map(_entry_of, making.exclude(completed_at=None).defer("hellos"))
-        for row in [*self.decided, *(self._open if with_open else ())]:
-            reports = [] if self.facts.completed else [bytes(report.message or b"") for report in signed_reports(row)]
-            yield msgspec.structs.replace(_entry_of(row), reports=reports)
+        for row in making.exclude(completed_at=None).defer("hellos"):
+            rid = bytes(row.rid or b"")
+            yield _entry_of(row, dict(receipts.find(rid)), preimages.stored_preimage(rid))
+        rows = [*self.decided, *(self._open if with_open else ())]
+        known = [] if self.facts.completed else signed_reports(*rows)
+        for row in rows:
+            reports = [bytes(report.message or b"") for report in known if bytes(report.gid) in (row.gid, row.new_gid)]
+            entry = _entry_of(row, self.encoded, self._preimages[bytes(row.rid or b"")])
+            yield msgspec.structs.replace(entry, reports=reports)
         # A vertex that doesn't know automatic backups refuses their entry, so the other declarations have their own.
         if others := [encoded for encoded, declared in self._parsed.items() if declared.file is None]:
             yield LedgerEntry(self.gid, declarations=others[: receipts.MAX_RECEIPTS])
@@ -222,19 +256,31 @@ def _about(row: Reshare, signed: Iterable[receipts.Receipt]) -> list[receipts.Re
     return [receipt for receipt in signed if receipt.subject == row.rid]
 
 
-def _entry_of(row: Reshare) -> LedgerEntry:
+def _has_left_nothing(row: Reshare, holdings: Sequence[Holding], signed: Collection[receipts.Receipt]) -> bool:
+    """Return whether all holdings of an attempt's new generation have ended, and its receipts revive none."""
+    parties = set(map(bytes.fromhex, row.new_parties))
+    parked = [holding for holding in holdings if holding.kind == Holding.Kind.PARKED]
+    undeclared = parties - {bytes(holding.party) for holding in parked if holding.declaration}
+    return (
+        all(holding.ended_at is not None for holding in holdings)
+        and parties <= {bytes(holding.party) for holding in parked}
+        and not parties_with_new_shares(bytes(row.rid or b""), undeclared, signed)
+    )
+
+
+def _entry_of(row: Reshare, signed: Mapping[bytes, receipts.Receipt], preimage: bytes | None) -> LedgerEntry:
     rid, gid, parties = bytes(row.rid or b""), bytes(row.gid or b""), {*row.old_parties, *row.new_parties}
     fitting = {
         encoded: receipt
-        for encoded, receipt in receipts.find(rid)
-        if receipt.gid == gid and receipt.party.hex() in parties
+        for encoded, receipt in signed.items()
+        if (receipt.subject, receipt.gid) == (rid, gid) and receipt.party.hex() in parties
     }
     chosen, room = [], MAX_RECEIPT_BYTES
     for encoded in _by_weight(fitting, bytes(row.digest or b""))[: receipts.MAX_RECEIPTS]:
         if len(encoded) <= room:
             chosen.append(encoded)
             room -= len(encoded)
-    return LedgerEntry(gid, preimages.stored_preimage(rid), chosen)
+    return LedgerEntry(gid, preimage, chosen)
 
 
 class _Preference(NamedTuple):
@@ -277,9 +323,10 @@ def _by_weight(signed: dict[bytes, receipts.Receipt], digest: bytes) -> list[byt
 
 def accounts_of(gid: bytes) -> list[GenerationEvidence]:
     """Return a generation's account for each key of this vertex that knows the generation."""
-    keys = {
-        *Holding.objects.filter(origin=gid).values_list("key_id", flat=True),
-        *Reshare.objects.filter(gid=gid).values_list("identity", flat=True),
-        *KeyShare.objects.filter(gid=gid).values_list("identity", flat=True),
-    }
-    return [GenerationEvidence(key_id, gid) for key_id in sorted(keys)]
+    return [GenerationEvidence(key_id, gid) for key_id in sorted(without_retired(queries.keys_that_know(gid)))]
+
+
+def without_retired(key_ids: set[UUID]) -> set[UUID]:
+    """Leave out the keys with which this vertex joined attempts that have left nothing. Keep at least the last one."""
+    retired = queries.retired_among(key_ids) if len(key_ids) > 1 else []
+    return key_ids.difference(retired) or set(retired[-1:])

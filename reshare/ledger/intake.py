@@ -3,7 +3,7 @@
 Nothing here erases a share. Verified receipts are stored, and the commit rule decides what follows from them.
 """
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
@@ -32,8 +32,8 @@ from reshare.engine.executor import advance
 from reshare.engine.losses import wake_lost
 from reshare.engine.unsigned_receipts import expected_signers
 from reshare.evidence import preimages
-from reshare.ledger import proofs_by_letter
-from reshare.ledger.entries import GenerationEvidence, LedgerEntry, accounts_of
+from reshare.ledger import proofs_by_letter, queries
+from reshare.ledger.entries import GenerationEvidence, LedgerEntry, accounts_of, without_retired
 from reshare.ledger.keystore_copies import take_claims
 from reshare.ledger.kits import CheckedDrill, checked_drills, take_drills, take_kits
 from reshare.models import Reshare
@@ -157,7 +157,8 @@ def _keys_of(attempt: ReshareStatement) -> set[UUID]:
         raise ApiError("bad_receipt", "the old quorum in the description doesn't match the share on this vertex")
     same = shares.filter(scheme=old.scheme).values_list("identity", "chain_code").distinct()
     found = {key_id for key_id, code in same if chain_code_hash(bytes(code or b"")) == old.chain_code_hash}
-    return found | set(Reshare.objects.filter(rid=attempt.rid).values_list("identity", flat=True))
+    own = set(Reshare.objects.filter(rid=attempt.rid).values_list("identity", flat=True))
+    return without_retired(found | own) | own
 
 
 def _store(verified: _Verified, actor: str) -> int:
@@ -240,7 +241,8 @@ def _store_declarations(account: GenerationEvidence, received: Mapping[bytes, De
     new = sum(
         store_declaration(generation, encoded, declared, source=Source.RECEIVED)
         for encoded, declared in received.items()
-        if (generation := _generation_of(declared, account)) is not None
+        if not (declared.gid in account.cleared and encoded in account.declared)
+        and (generation := _generation_of(declared, account)) is not None
     )
     if new and any(declared.kind == "restored" for declared in received.values()):
         store_outcomes(account)  # such a declaration also decides whether the original counts
@@ -251,6 +253,8 @@ def store_outcomes(account: GenerationEvidence) -> None:
     """Record the holdings that a generation's attempts have left, also those in which this vertex took no part."""
     now, rows = clock.now(), Holding.objects.filter(key_id=account.key_id, gid=account.gid)
     for row in account.decided:
+        if row.new_gid in account.cleared:
+            continue
         if row.rid not in account.facts.completed:
             holdings.store_new_shares(account.key_id, row, account.signed, now=now, is_waiting=False)
             continue
@@ -292,10 +296,29 @@ def _generation_of(declared: Declaration, account: GenerationEvidence) -> Genera
 def take_in_worker(entries: Sequence[LedgerEntry], *, actor: str) -> int:
     """Do `take` for each entry that is valid, and apply the commit rule at once. The event log has the refusals."""
     new = 0
-    for entry in entries:
+    for entry in _without_settled(entries):
         with suppress(ApiError):
             new += take([entry], actor=actor)
             rows = Reshare.objects.filter(gid=entry.gid, ended_at=None).exclude(identity__data_key=None)
             for party in set(rows.values_list("identity__public", flat=True)) if entry.receipts else ():
                 advance(bytes(party), entry.gid)
     return new
+
+
+def _without_settled(entries: Sequence[LedgerEntry]) -> list[LedgerEntry]:
+    """Leave out the aborted attempts that have left nothing here, unless their entries have new receipts or reports.
+
+    If two digests differ, a peer sends all attempts of the generation.
+    """
+    described = Counter(entry.gid for entry in entries if entry.preimage is not None)
+    settled, known = set[bytes](), set[bytes]()
+    for gid in (gid for gid, number in described.items() if number > 1):
+        for account in accounts_of(gid)[:1]:
+            cleared = [row for row in account.decided if row.new_gid in account.cleared]
+            rids = {row.rid for row in cleared}
+            settled.update(preimage for rid, preimage in queries.settled_attempts(gid) if rid in rids)
+            reports = carried_reports.signed_reports(*cleared)
+            known.update(account.encoded, (bytes(report.message or b"") for report in reports))
+    return [
+        entry for entry in entries if not (entry.preimage in settled and {*entry.receipts, *entry.reports} <= known)
+    ]

@@ -1,5 +1,6 @@
 """The SQL by which reshares find their holdings."""
 
+from collections.abc import Collection
 from uuid import UUID
 
 from reshare.models import Reshare
@@ -42,3 +43,54 @@ def unaccounted_generations() -> list[tuple[UUID, bytes]]:
                    SELECT gid FROM keys_receipt WHERE kind IN ('DELETED', 'FAILED') AND position(%s IN encoded) > 0)
     """
     return fetch(query, [b"\xa7exports\x00", b"\xa9key_found\xc2"])
+
+
+def declarations_for_room(row: Reshare) -> list[tuple[bytes, bool]]:
+    """Return the declarations about an attempt's generation, each with whether it ends a share of another attempt."""
+    query = """
+        SELECT declaration, kind = 'parked' AND ended_at IS NOT NULL AND gid IS DISTINCT FROM %s FROM audit_holding
+         WHERE origin = %s AND key_id = %s AND declaration IS NOT NULL ORDER BY 1
+    """
+    return fetch(query, [row.new_gid, row.gid, row.identity_id])
+
+
+def keys_that_know(gid: bytes) -> set[UUID]:
+    """Return the keys that have a holding, an attempt or a share of this generation."""
+    query = """
+        SELECT key_id FROM audit_holding WHERE origin = %s
+         UNION SELECT identity_id FROM reshare_reshare WHERE gid = %s
+         UNION SELECT identity_id FROM keys_keyshare WHERE gid = %s
+    """
+    return {key_id for (key_id,) in fetch(query, [gid] * 3)}
+
+
+def retired_among(key_ids: Collection[UUID]) -> list[UUID]:
+    """Return the keys that only joined attempts which have ended and left nothing, the oldest first."""
+    query = """
+        SELECT id FROM keys_partyidentity AS party WHERE id = ANY(%s)
+           AND EXISTS (SELECT FROM reshare_reshare WHERE identity_id = party.id AND state = 'aborted')
+           AND NOT EXISTS (SELECT FROM reshare_reshare WHERE identity_id = party.id AND ended_at IS NULL)
+           AND NOT EXISTS (SELECT FROM audit_holding WHERE key_id = party.id AND ended_at IS NULL)
+           AND NOT EXISTS (
+                   SELECT FROM keys_keyshare AS share WHERE identity_id = party.id AND (state <> 'discarded' OR EXISTS (
+                       SELECT FROM reshare_reshare AS attempt JOIN audit_holding AS held ON origin = attempt.gid
+                        WHERE new_share_id = share.id AND held.gid = share.gid AND held.ended_at IS NULL)))
+         ORDER BY created_at, id
+    """
+    return [key_id for (key_id,) in fetch(query, [list(key_ids)])]
+
+
+def settled_attempts(gid: bytes) -> list[tuple[bytes, bytes]]:
+    """Return the `rid` and description of each aborted attempt that has ended for every holder on this vertex.
+
+    A vertex that holds no share of the generation needs no row of an attempt.
+    """
+    query = """
+        SELECT subject, preimage FROM keys_statement AS known
+         WHERE subject IN (SELECT subject FROM keys_receipt WHERE gid = %s AND kind = 'ABORTED')
+           AND NOT EXISTS (SELECT FROM reshare_reshare WHERE rid = subject
+                              AND (state <> 'aborted' OR ended_at IS NULL OR digest IS DISTINCT FROM known.digest))
+           AND NOT EXISTS (SELECT FROM keys_keyshare AS share WHERE gid = %s AND NOT EXISTS (
+                               SELECT FROM reshare_reshare WHERE rid = subject AND identity_id = share.identity_id))
+    """
+    return fetch(query, [gid, gid])

@@ -4,7 +4,7 @@ from contextlib import suppress
 
 import msgspec
 
-from audit.queries import declarations_about
+from keys.receipts.receipts import MAX_RECEIPTS
 from reshare.ledger import queries
 from reshare.ledger.entries import GenerationEvidence, LedgerEntry
 from reshare.ledger.intake import take
@@ -15,10 +15,15 @@ _MAX_BYTES = 900_000  # of one message
 
 
 def messages_for(row: Reshare) -> list[bytes]:
-    """Return the declarations about an attempt's old and parked shares, each as a message."""
-    gid = bytes(row.gid or b"")
-    declared = declarations_about(row.identity_id, gid)
-    return [msgspec.msgpack.encode(LedgerEntry(gid, declarations=[declaration])) for declaration in declared]
+    """Return the declarations about an attempt's old and parked shares, each as a message.
+
+    The destructions of other attempts' shares travel together, so that their number costs the receiver no queries.
+    """
+    declared = queries.declarations_for_room(row)
+    groups = [[encoded] for encoded, is_earlier in declared if not is_earlier]
+    earlier = [encoded for encoded, is_earlier in declared if is_earlier]
+    groups += [earlier[start : start + MAX_RECEIPTS] for start in range(0, len(earlier), MAX_RECEIPTS)]
+    return [msgspec.msgpack.encode(LedgerEntry(bytes(row.gid or b""), declarations=group)) for group in groups]
 
 
 def inheritance_of(row: Reshare) -> list[bytes]:

@@ -12,7 +12,7 @@ from reshare.orders import queries
 from vertex.celery import TaskReference, enqueue_on_commit
 
 ADVANCE_TASK = TaskReference[str]()
-_MAX_PAUSE = 60.0  # seconds between two polls of an attempt
+MAX_PAUSE = 60.0  # seconds between two polls of an attempt
 
 
 def wake_worker(row: Reshare) -> None:
@@ -33,10 +33,10 @@ def sweep() -> int:
     `listen` calls this every few seconds. The older an attempt, the longer it waits until it is due again.
     """
     now = clock.now()
-    rows = queries.due_attempts(now, now + timedelta(seconds=_MAX_PAUSE))
+    rows = queries.due_attempts(now, now + timedelta(seconds=MAX_PAUSE))
     for row in rows:
         age = (now - row.created_at).total_seconds()
-        pause = min(_MAX_PAUSE, max(settings.VERTEX_SWEEP, age / 10))
+        pause = min(MAX_PAUSE, max(settings.VERTEX_SWEEP, age / 10))
         Reshare.objects.filter(id=row.id).update(poll_at=now + timedelta(seconds=pause))
         wake_worker(row)
     return len(rows)

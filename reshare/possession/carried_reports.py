@@ -14,12 +14,13 @@ from reshare.possession.messages import Report, ShareState
 from vertex.errors import ApiError
 
 
-def signed_reports(row: Reshare) -> list[ShareReport]:
-    """Return the reports about an attempt's old and new shares that a holder has ever called missing.
+def signed_reports(*rows: Reshare) -> list[ShareReport]:
+    """Return the reports about these attempts' old and new shares that a holder has ever called missing.
 
     Leave out deletions, because a holder that doesn't know that state would refuse the receipts too.
     """
-    signed = ShareReport.objects.filter(gid__in=[row.gid, row.new_gid]).exclude(message=None)
+    gids = [gid for row in rows for gid in (row.gid, row.new_gid)]
+    signed = ShareReport.objects.filter(gid__in=gids).exclude(message=None)
     return list(signed.exclude(state=ShareState.ERASED).order_by("id"))
 
 

@@ -43,12 +43,24 @@ class Quorum:
         return list(map(bytes.fromhex, self.row.old_parties if self.is_old else self.row.new_parties))
 
 
-def passed_deadlines(row: Reshare, now: datetime) -> Iterator[Deadline]:
-    """Yield an attempt's deadlines that have passed. A party that didn't run the protocol can't tell who has stored."""
+def _deadlines(row: Reshare) -> dict[Deadline, datetime]:
+    """Return an attempt's deadlines. A party that didn't run the protocol can't tell who has stored."""
     limits = {Deadline.STORE_BY: row.store_by if row.run else None, Deadline.VOTE_BY: row.vote_by}
-    for deadline, seconds in limits.items():
-        if row.began_at and seconds is not None and now > row.began_at + timedelta(seconds=seconds):
-            yield deadline
+    began = row.began_at
+    return {
+        name: began + timedelta(seconds=seconds) for name, seconds in limits.items() if began and seconds is not None
+    }
+
+
+def passed_deadlines(row: Reshare, now: datetime) -> Iterator[Deadline]:
+    """Yield an attempt's deadlines that have passed."""
+    return (deadline for deadline, at in _deadlines(row).items() if now > at)
+
+
+def next_deadline(row: Reshare, now: datetime) -> datetime | None:
+    """Return the time of an undecided attempt's next deadline, if it has one."""
+    coming = [at for at in _deadlines(row).values() if now <= at]
+    return min(coming) if coming and row.state in (Reshare.State.RUNNING, Reshare.State.VOTING) else None
 
 
 def _orders(row: Reshare) -> Iterator[str]:

@@ -151,9 +151,9 @@ def holders_of(
     return holders
 
 
-def records_of_new(row: Reshare) -> Records:
-    """Return the records about an attempt's new generation."""
-    holdings = standing().filter(origin__in=[row.gid, row.new_gid], gid=row.new_gid)
+def records_of_new(row: Reshare, *, has_losses: bool = True) -> Records:
+    """Return the records about an attempt's new generation. Holdings only matter after a recorded loss."""
+    holdings = standing().filter(origin__in=[row.gid, row.new_gid], gid=row.new_gid) if has_losses else []
     return Records(list(ShareReport.objects.filter(gid=row.new_gid)), list(holdings))
 
 

@@ -1,10 +1,8 @@
 """The protocol session of a reshare: the data stored between its rounds, and the exchange of receipts after them."""
 
-from collections.abc import Collection
-from contextlib import suppress
+from collections.abc import Collection, Mapping
 from datetime import timedelta
 from functools import partial
-from itertools import compress
 from typing import Any, ClassVar, cast
 from uuid import UUID
 
@@ -12,7 +10,6 @@ from django.conf import settings
 from django.db import transaction
 from django.utils import timezone
 
-from audit import peer_names
 from audit import services as audit
 from keys.calls import operations
 from keys.calls.caller import check_caller
@@ -27,11 +24,11 @@ from keys.sessions.move_batches import commit_all, together
 from keys.shares import bans
 from keys.shares.identities import identity_open
 from keys.shares.storage import share_open
-from mpc.errors import Abort, Blame, ProtocolError
+from mpc.errors import Abort, Blame
 from mpc.identity import encode_keygen_id
 from mpc.protocol import Checkpoint, Frame, Protocol, Rng
 from mpc.quorums import Role as QuorumRole
-from mpc.reshare import HelloComplete, Promises, ReshareConfig, ReshareResult, reshare, verify_hellos
+from mpc.reshare import HelloComplete, Promises, ReshareConfig, ReshareResult, reshare
 from mpc.schemes import scheme_of
 from mpc.wire import MAX_RECEIPTS
 from reshare import webhook_events
@@ -42,21 +39,22 @@ from reshare.engine.status import awaits_decision, missing_receipts
 from reshare.erasure_progress import erasures_of
 from reshare.evidence import other_attempts, preimages
 from reshare.evidence.counting import attempt_of
-from reshare.history.events import quorums_of
 from reshare.ledger.rooms import inheritance_of, messages_for, receive_message
 from reshare.models import Reshare
 from reshare.orders.moves import approved_key, check_still_approved
 from reshare.params import reshare_params
 from reshare.possession import messages
+from reshare.possession.quorums import next_deadline
 from reshare.possession.status import FRESH
 from reshare.possession.topics import topics_of
 from reshare.protocol import kits, mismatches, queries
+from reshare.protocol.attempts import hellos_for_room, own_attempt, store_attempt
 from reshare.protocol.hello import completion_receipts, highest_k, old_quorum_of
 from reshare.protocol.recipients import check_promises, check_recipients
 from reshare.rule.types import Kind
 from reshare.signals import batch_finished
 from vertex.errors import ApiError
-from vertex.postgres.rows import attach, now_plus
+from vertex.postgres.rows import attach
 from vertex.retry_advice import add_sentence
 
 Role, Run, State = Reshare.Role, Reshare.Run, Reshare.State
@@ -148,9 +146,9 @@ class ReshareHandler(ReplayedHandler):
         except ApiError:
             # The other parties have all hellos too, and need the votes of old parties to abort the attempt.
             if row.old_share is not None:
-                self._store_attempt(session, lease, hello, run=Run.FAILED)
+                store_attempt(session, lease, hello, run=Run.FAILED)
             raise
-        self._store_attempt(session, lease, hello, run=Run.HELLO)
+        store_attempt(session, lease, hello, run=Run.HELLO)
         row = _read_row(session)
         me = bytes(row.identity.public)
         _check_bans(row)
@@ -164,32 +162,6 @@ class ReshareHandler(ReplayedHandler):
             "this party can't deal new shares: it has promised to join a later attempt, or another reshare of these "
             "shares is in progress"
         )
-
-    def _store_attempt(self, session: ProtocolSession, lease: Lease, hello: HelloComplete, *, run: Reshare.Run) -> None:
-        """Store the attempt that a complete set of hello messages describes, and the receipts in these messages."""
-        row = session.reshare
-        with transaction.atomic():
-            lease.update(later=True, sid=hello.rid)
-            filled_at = session.deadline - self.time_limit  # this party sent its hello after the room was full
-            params = reshare_params(session)  # each party keeps its own deadlines
-            limits = {
-                "hello_at": filled_at,
-                "began_at": now_plus(),
-                "store_by": params["store_by"],
-                "vote_by": params["vote_by"],
-            }
-            begun = {"rid": hello.rid, "hellos": hello.hellos, "run": run, "state": State.RUNNING, **limits}
-            is_new = queries.begin_attempt(row.id, begun | preimages.attempt_columns(hello))
-            _keep_from_hellos({encoded for known in hello.receipts.values() for encoded in known})
-            if is_new:
-                row.rid = hello.rid
-                if hello.k > 1:
-                    inbox.forget_challenges(row.identity_id, hello.gid)
-                webhook_events.state_changed(row, State.RUNNING)
-                data = {"rid": hello.rid.hex(), "k": hello.k, "gid": hello.gid.hex(), "d": hello.d}
-                data |= quorums_of(Reshare(**preimages.attempt_columns(hello)))
-                names = peer_names.holders_of(peer_names.keygen_ids_in(data))
-                audit.record_each(action="reshare.began", actor="system", subject=str(row.id), data=[data], names=names)
 
     def _keep_promises(self, session: ProtocolSession, lease: Lease, promises: Promises) -> None:
         row = session.reshare
@@ -261,9 +233,8 @@ class ReshareHandler(ReplayedHandler):
         others = queries.other_attempts_of(row)
         return {bytes(attempt.rid or b""): {*attempt.old_parties, *attempt.new_parties} for attempt in [row, *others]}
 
-    def keeps_other_receipt(self, session: ProtocolSession, receipt: receipts.Receipt) -> bool:
-        is_promise = other_attempts.is_promise_to_sharing(receipt, session.reshare)
-        return is_promise and other_attempts.below_receipt_limit(receipt)
+    def store_other_receipts(self, session: ProtocolSession, verified: Mapping[bytes, receipts.Receipt]) -> list[bytes]:
+        return other_attempts.store_promises(session.reshare, verified)
 
     def receive_early_receipt(self, session: ProtocolSession, lease: Lease, receipt: bytes) -> None:
         """Abort if this receipt shows that the attempt can't succeed any more.
@@ -277,6 +248,8 @@ class ReshareHandler(ReplayedHandler):
             return
         if early.kind not in (receipts.ABORTED, receipts.FAILED):
             return
+        if _known_row(session).rid not in (None, early.subject):
+            return  # the room also carries the receipts of earlier attempts
         row = _read_row(session)
         if early.kind == receipts.ABORTED and row.rid is None:
             self._check_early_abort(session, lease, early)
@@ -292,18 +265,10 @@ class ReshareHandler(ReplayedHandler):
 
         The attempt is first stored as failed, so that this party never deals in it.
         """
-        row, hellos = session.reshare, early.body.get("hellos")
-        me, old = bytes(row.identity.public), row.old_share
-        if old is None or not isinstance(hellos, bytes):
+        attempt = own_attempt(session.reshare, early.body.get("hellos"))
+        if attempt is None or attempt.rid != early.subject or early.party not in attempt.old_identities:
             return
-        try:
-            attempt = verify_hellos(hellos)
-        except ProtocolError:
-            return
-        mine = attempt.rid == early.subject and me in attempt.participants and preimages.matches_share(attempt.old, old)
-        if not mine or early.party not in attempt.old_identities:
-            return
-        self._store_attempt(session, lease, attempt, run=Run.FAILED)
+        store_attempt(session, lease, attempt, run=Run.FAILED)
         raise Abort(
             f"{encode_keygen_id(early.party)} has aborted: it received every party's hello message, but this party "
             "did not"
@@ -318,7 +283,7 @@ class ReshareHandler(ReplayedHandler):
 
     def ledger_messages(self, session: ProtocolSession) -> list[bytes]:
         row = _known_row(session)
-        return [*messages_for(row), *inheritance_of(row), *session.outgoing]
+        return [*messages_for(row), *inheritance_of(row), *hellos_for_room(row), *session.outgoing]
 
     def receive_report(self, session: ProtocolSession, message: bytes) -> bool:
         parsed = messages.parse(message)
@@ -340,6 +305,7 @@ class ReshareHandler(ReplayedHandler):
             awaits_operator = known.moved_id is None and awaits_decision(known, snapshot.view)
             is_idle = known.state == State.ABORTED or (is_aged and known.state == State.VOTING)
             session.parks_at_once = awaits_operator or is_idle or rid in snapshot.held or rid in snapshot.held_aborts
+            session.deadline_at = next_deadline(known, snapshot.now)
             row.state = known.state
             session.outgoing = snapshot.messages.get(rid, ())
         session.has_losses = snapshot.has_losses
@@ -414,16 +380,3 @@ def _check_bans(row: Reshare) -> None:
     share = row.old_share or row.new_share
     if share is not None and row.role != Role.DEPARTING:
         bans.refuse_banned_by_keystore(share, [bytes.fromhex(party) for party in row.new_parties])
-
-
-def _keep_from_hellos(received: set[bytes]) -> None:
-    """Store the receipts from hello messages that are valid and about a known attempt.
-
-    Ignore all other receipts, because a sender can put anything into its hello message.
-    """
-    verified = {}
-    for encoded in received:
-        with suppress(receipts.BadReceipt):
-            verified[encoded] = receipts.parse(encoded)
-    known = queries.each_takes_part((receipt.subject, receipt.party) for receipt in verified.values())
-    receipts.store_all(dict(compress(verified.items(), known)))

@@ -10,7 +10,7 @@ from django.db.models import Model
 from keys.models import ApiUser, KeyShare, PartyIdentity
 from mpc.errors import Abort
 from reshare.models import Reshare
-from vertex.postgres.rows import attach, fetch, fetch_each, select, update
+from vertex.postgres.rows import attach, fetch, fetch_each, now_plus, select, update
 
 
 def attempt_of_session(session_id: UUID) -> tuple[Reshare, ApiUser]:
@@ -34,8 +34,9 @@ def begin_attempt(row_id: UUID, fields: dict[str, Any]) -> bool:
 
     Raise Abort if the party has another row of it, which another party's ABORTED has created.
     """
+    times = {"began_at": now_plus(), "ended_at": None, "poll_at": None}  # the row may have failed in the first round
     try:
-        return bool(update(Reshare, "id = %s AND rid IS NULL", [row_id], fields))
+        return bool(update(Reshare, "id = %s AND rid IS NULL", [row_id], fields | times))
     except IntegrityError as error:
         raise Abort("another party has already aborted this attempt") from error
 

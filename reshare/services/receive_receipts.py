@@ -81,7 +81,7 @@ def receive(*, rid: bytes, bundle: Bundle, actor: str, is_inherited: bool = Fals
                 receipts.store_statement(subject=rid, digest=statement.digest, preimage=bundle.preimage)
         if new:
             audit.record(action="receipts.received", actor=actor, subject=rid.hex(), data={"new": new})
-    for row in [*rows, *outsiders]:
+    for row in [*rows, *(row for row in outsiders if row.ended_at is None or row.lost_at is not None)]:
         wake_worker(row)
     return new
 

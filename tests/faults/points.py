@@ -186,7 +186,7 @@ SITES = {
         Site("round stored", "keys.sessions.message_log:SessionLog._store", _stored),
         Site("round marked", "keys.sessions.message_log:SessionLog.send", _round),
         Site("round posted", "keys.sessions.runner:Runner._exchange", _posted),
-        Site("attempt written", "reshare.protocol.handler:ReshareHandler._store_attempt", _method),
+        Site("attempt written", "reshare.protocol.handler:store_attempt", _kind),
         Site("protocol finished", "reshare.protocol.handler:ReshareHandler.finish", _method),
         Site("session key destroyed", "keys.sessions.worker:session_material_destroy", _kind),
         Site("receipts carried", "keys.sessions.worker:exchange_receipts", _kind),

@@ -11,7 +11,7 @@ import redis
 from django.db import OperationalError
 from structlog.testing import capture_logs
 
-from node import jobs, listen
+from node import jobs, listen, queries
 from node.gauges import SOURCES, work
 from node.jobs import Job, Reconciled
 from vertex import liveness
@@ -28,6 +28,7 @@ def sweep(monkeypatch):
     """A function that runs the loop of `listen` with these jobs, for a number of sweeps."""
     monkeypatch.setattr(listen, "Thread", Mock())
     monkeypatch.setattr("node.safely.connections", Mock())
+    monkeypatch.setattr(jobs, "idle_jobs", set)
 
     def run(*table, times=1):
         monkeypatch.setattr(jobs, "JOBS", table)
@@ -51,14 +52,13 @@ def test_job_names_are_unique():
     assert len({job.name for job in jobs.JOBS}) == len(jobs.JOBS)
 
 
-@pytest.mark.parametrize("part", ["run", "only_if"])
 @pytest.mark.parametrize(
     "error",
     [ValueError(), database_error(psycopg.errors.DeadlockDetected()), database_error(psycopg.errors.QueryCanceled())],
     ids=["bug", "deadlock", "statement timeout"],
 )
-def test_failing_job_is_reported_and_stops_no_other(sweep, part, error):
-    broken, later = Job("broken", **{"run": Mock(), part: Mock(side_effect=error)}), Job("later", Mock())
+def test_failing_job_is_reported_and_stops_no_other(sweep, error):
+    broken, later = Job("broken", Mock(side_effect=error)), Job("later", Mock())
     with capture_logs() as logs:
         sweep(broken, later, times=2)
     assert later.run.call_count == 2
@@ -83,11 +83,22 @@ def test_age_grows_from_the_last_success(sweep, monkeypatch):
     assert ("redis", work.periodic_jobs) in SOURCES
 
 
-def test_jobs_with_nothing_to_do_share_one_check_and_count_as_successful(sweep):
-    run, condition = Mock(), Mock(return_value=False)
-    sweep(Job("a", run, only_if=condition), Job("b", run, only_if=condition), times=2)
-    assert (run.call_count, condition.call_count) == (0, 2)
+def test_jobs_with_nothing_to_do_share_one_check_and_count_as_successful(sweep, monkeypatch):
+    run, check = Mock(), Mock(return_value={"a", "b"})
+    monkeypatch.setattr(jobs, "idle_jobs", check)
+    sweep(Job("a", run), Job("b", run), times=2)
+    assert (run.call_count, check.call_count) == (0, 2)
     assert max(ages().values()) < 30
+
+
+def test_jobs_run_if_their_check_fails(sweep, monkeypatch):
+    monkeypatch.setattr(jobs, "idle_jobs", Mock(side_effect=database_error(psycopg.errors.QueryCanceled())))
+    sweep(job := Job("job", Mock()))
+    assert job.run.call_count == 1
+
+
+def test_idle_vertex_runs_no_frequent_job_that_needs_the_database(db):
+    assert {job.name for job in jobs.JOBS if job.every == 1} - {"reconciliation"} == queries.idle_jobs()
 
 
 @pytest.mark.parametrize(("in_batches", "runs"), [(False, 2), (True, 4)])

@@ -190,14 +190,14 @@ def test_refresh_ends_at_all_and_can_be_repeated(vertex, monkeypatch):
 def test_reshare_ends_at_joining_parties_if_a_departing_one_fails_after_the_hellos(vertex, monkeypatch):
     a, b = old = vertex.keygen("ab", 2, SCHEME)
     new, room = [vertex.party(name, SCHEME) for name in "cd"], vertex.room(4)
-    store = reshare_session.ReshareHandler._store_attempt
+    store = reshare_session.store_attempt
 
-    def store_and_fail(handler, session, *rest, **named):
-        store(handler, session, *rest, **named)
+    def store_and_fail(session, *rest, **named):
+        store(session, *rest, **named)
         if session.share_id == b.key_id:
             raise Abort("this party may not deal")
 
-    monkeypatch.setattr(reshare_session.ReshareHandler, "_store_attempt", store_and_fail)
+    monkeypatch.setattr(reshare_session, "store_attempt", store_and_fail)
     for party in old:
         departing_request(**request_fields(vertex, party, room), **new_quorum(new))
     for party in new:

@@ -5,16 +5,18 @@ from typing import Any
 
 import pytest
 
-from audit.models import Deletion
+from audit.models import Deletion, Event
 from keys.models import KeyShare, ProtocolSession, Receipt, ShareExport
 from keys.receipts import receipts
 from keys.sessions import services, worker
 from keys.sessions.lease import claim
 from mpc.errors import Abort
 from reshare.engine.step_runner import StepRunner
+from reshare.history.selectors import account_of
 from reshare.models import Reshare
 from reshare.orders import attempt_orders
-from reshare.protocol.handler import ReshareHandler, _keep_from_hellos
+from reshare.protocol.attempts import _keep_from_hellos
+from reshare.protocol.handler import ReshareHandler
 from reshare.services import start_reshare
 from tests.life import Killed, Party, Vertex
 from tests.mpc.simulator import Network, identity, key, reshare_parties
@@ -94,6 +96,7 @@ def test_cancelled_reshare_leaves_the_share_unchanged(vertex: Vertex, old: list[
     assert services.session_cancel(row.session.operation_id)
     row.refresh_from_db()
     assert (row.state, old_states()) == ("failed", ["active"] * 3)
+    assert [party.role for party in account_of(row).participants] == ["remaining"] * 3
     assert request_reshare(vertex, old[0], old).state == "waiting"
 
 
@@ -213,6 +216,16 @@ class TestOrders:
         assert error_of(lambda: attempt.abort("a")) == "already_voted"
         attempt.abort("b")
         assert error_of(lambda: attempt.abort("b")) == "already_voted"
+
+    def test_last_holder_can_reject_just_after_the_others_and_its_share_stays_active(
+        self, vertex: Vertex, old: list[Party]
+    ) -> None:
+        attempt = Attempt().run_until_stored()
+        attempt.abort("ab")
+        attempt.settle()
+        attempt.abort("c")
+        assert (attempt.receipt_kinds("c")[-1], old_states()) == ("ABORTED", ["active"] * 3)
+        assert not Event.objects.filter(action="reshare.abort", subject=attempt.row("c").id, data__has_key="old_share")
 
     @pytest.mark.parametrize("why", ["rejected", "late", "late, and the worker died before it sent ABORTED"])
     def test_confirmation_after_an_abort_orders_erasure(

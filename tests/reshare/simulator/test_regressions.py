@@ -8,6 +8,22 @@ import pytest
 from tests.reshare.simulator.runner import Ending
 
 HISTORIES = {
+    # Seen on real vertices whose database was restarted. Strangers learn of c's attempt only in its room.
+    "a_timeout_in_the_first_round_strands_no_key": """
+        create_keys holders=abc strangers=abcd
+        delay at=a messages=incoming
+        delay at=b messages=incoming
+        reshare to=abd
+        wait seconds=25
+        wait seconds=130
+        expect_page at=c shows=supersede
+        deliver at=a
+        deliver at=b
+        wait seconds=30
+        expect aborted=abc old=abc new=-
+        expect_page at=a shows=aborted
+        expect_page at=c shows=aborted
+    """,
     # Seed 3252 on 0.6.0
     "a_deadline_keeps_the_new_shares_if_an_old_one_is_lost": """
         create_keys holders=ab
@@ -304,6 +320,7 @@ HISTORIES = {
 # The histories that run in CI, with the shortest ending that shows their fault. The others take several seconds each,
 # and either check no guard or have a shorter history in test_guards.py or a direct test in tests/reshare/possession.
 IN_CI = {
+    "a_timeout_in_the_first_round_strands_no_key": Ending.SIGNATURE,
     "a_session_aborts_if_a_receipt_has_stored_its_attempt_first": Ending.NONE,
     "a_restored_holder_can_waive_its_own_lost_new_share": Ending.NONE,
     "a_deadline_keeps_the_new_shares_if_an_old_one_is_lost": Ending.NONE,
