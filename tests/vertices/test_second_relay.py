@@ -23,7 +23,7 @@ from tests.vertices.outside import until
 from tests.vertices.peers.companies import NAMES, Companies
 from tests.vertices.peers.plans import Users
 from tests.vertices.peers.test_kits import Owner
-from tests.vertices.peers.test_refreshes import confirm_deletions
+from tests.vertices.peers.wallets import confirm_deletions
 
 pytestmark = pytest.mark.long
 FAULTS = ("drops everything", "is off", "drops rooms", "hangs")

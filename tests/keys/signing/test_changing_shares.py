@@ -12,9 +12,9 @@ from keys.sessions.attendance import refusal_error
 from keys.sessions.rooms import Room
 from keys.sessions.start import Participant
 from keys.signing import handler
+from keys.signing.batch import start_batch
 from keys.signing.start import start_signing
 from tests.keys.session_runs import signing_session
-from tests.keys.signing.test_batch_signing import request_batch
 from tests.life import RELAY, Party, Vertex
 from tests.reshare.requests import new_party, reshare
 from vertex.errors import ApiError
@@ -69,8 +69,13 @@ def test_new_share_that_cannot_sign_yet(vertex: Vertex, generations: Any) -> Non
 
 def test_batch_with_a_new_share_that_cannot_sign_yet(vertex: Vertex, generations: Any) -> None:
     old, new = generations
-    requests = [{**FIELDS, "room_uuid": uuid4(), "room_size": 2}] * 2
-    refused, other = (request_batch(vertex, party, requests) for party in (new[0], old[1]))
+    room = {"room_uuid": uuid4(), "room_size": 2}
+    refused, other = vertex.operation(new[0]), vertex.operation(old[1])
+    for party, operation in ((new[0], refused), (old[1], other)):
+        requests: list[Any] = [{"key_id": party.key_id, **FIELDS, **room}] * 2
+        start_batch(
+            user=party.user, operation=operation, scheme="ecdsa", requests=requests, deadline=operation.deadline
+        )
     vertex.run_signers()
     refused.refresh_from_db()
     other.refresh_from_db()

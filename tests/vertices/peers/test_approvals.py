@@ -165,7 +165,7 @@ def test_revoked_api_key_ends_its_call(cluster: Companies, wallet: Wallet) -> No
     )
     cluster.until_waiting(call, "b")
     user.ok(f"DELETE /api-keys/{user.ok('GET /api-keys')['results'][-1]['api_key']}")
-    assert call.error()["err_type"] == "access_denied"
+    assert (call.error()["err_type"], call.error()["err_code"]) == ("executor_result", "api_key_revoked")
     cluster.until_decision_is("b", body, "void")
 
 

@@ -7,7 +7,7 @@ from tests.vertices.peers.companies import Companies
 from tests.vertices.peers.plans import Users, users
 from tests.vertices.peers.test_counts import logged
 from tests.vertices.peers.test_new_quorums import STAYS
-from tests.vertices.peers.wallets import Wallet, outcomes
+from tests.vertices.peers.wallets import Wallet, confirm_deletions, outcomes
 from tests.vertices.policies import add_built_in_rule, create_policy, route
 
 pytestmark = pytest.mark.long
@@ -20,14 +20,6 @@ REFRESH = "POST /ed25519/refresh"
 def key(users: Users) -> Wallet:
     """A new 2-of-3 key of a, b and c."""
     return users.make_key()
-
-
-def confirm_deletions(key: Wallet, names: str) -> None:
-    """Give the key a policy that confirms deletions at these vertices. Under other policies, operators must."""
-    for name in names:
-        party = key[name]
-        policy = create_policy(party.admin, confirms_deletion=True)
-        party.admin.ok(route("attach-policy-to-key"), {"key_id": party.key_id, "policy_id": policy})
 
 
 def test_refresh_needs_no_people_and_is_made_once(cluster: Companies, users: Users, key: Wallet) -> None:

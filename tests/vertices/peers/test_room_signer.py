@@ -1,6 +1,7 @@
 """A test of the backend in docs/use/rooms.md, which two companies run while their key is refreshed."""
 
 import json
+import re
 import secrets
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -17,9 +18,7 @@ from cluster.cluster import CHECKOUT
 from tests.vertices.listener import Listener
 from tests.vertices.outside import in_parallel, until
 from tests.vertices.peers.plans import Users, users
-from tests.vertices.peers.test_refreshes import confirm_deletions
-from tests.vertices.peers.wallets import Wallet
-from tests.vertices.test_client import blocks
+from tests.vertices.peers.wallets import Wallet, confirm_deletions
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
@@ -42,7 +41,7 @@ class CountingVertex(Vertex):
 
 def sign_until(done: Event, key: Wallet, signers: list[CountingVertex]) -> int:
     """Let the signers run the manual's code for one message after another. Return the number of signatures."""
-    [code] = blocks("py", CHECKOUT / "docs/use/rooms.md")
+    [code] = re.findall(r"^```py\n(.*?)^```$", (CHECKOUT / "docs/use/rooms.md").read_text(), re.DOTALL | re.MULTILINE)
     manual: dict[str, Any] = {}
     exec(code, manual)
     signed = 0

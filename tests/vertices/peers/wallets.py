@@ -149,6 +149,14 @@ class OpenCall:
         return error
 
 
+def confirm_deletions(key: Wallet, names: str) -> None:
+    """Give the key a policy that confirms deletions at these vertices. Under other policies, operators must."""
+    for name in names:
+        party = key[name]
+        policy = create_policy(party.admin, confirms_deletion=True)
+        party.admin.ok(route("attach-policy-to-key"), {"key_id": party.key_id, "policy_id": policy})
+
+
 def digest_of(body: Body) -> str:
     """Return the digest (hex) by which events and errors name a request."""
     message = bytes.fromhex(body["msg"])
