@@ -24,4 +24,6 @@ the transitions and actions that no history reached. A quarter of the histories 
 share, and one in fifteen has a thief. `SIMULATE_DROP_REPORTS=1` or `SIMULATE_THIEF=1` makes that all of them, and `0`
 none. `make simulate SEED=17 MINUTES=0` replays one seed, given the same values of these variables. A seed's steps
 change when the product offers other actions, so keep a failure as a script in `test_regressions.py`.
+
+Automatic backups have their own steps, oracles (`backup_files`) and histories (`test_backup_files`).
 """
