@@ -77,7 +77,9 @@ def check(
     if faults:
         raise Failed(visible(", and ".join(faults)))
     if report.keystore_copies_could_sign:
-        raise Failed("too few holders have ruled out copies of their keystores: see the report for details", 5)
+        raise Failed(
+            "too few holders have ruled out copies of their keystores or backups: see the report for details", 5
+        )
     if report.only_lost_shares_stand:
         raise Failed(f"{report.verdict}. Losses are not proven by any signature", 4)
     if report.only_kits_stand:

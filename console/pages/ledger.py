@@ -134,7 +134,9 @@ def verdict_of(ledger: KeyLedger, needed: Sequence[NeededShares]) -> tuple[str, 
             else "The backups of the current shares could sign together, so keep them apart."
         )
     if ledger.keystore_copies:
-        sentences.append("Erased shares may survive in copies of their holders' keystores, and could then sign.")
+        sentences.append(
+            "Erased shares may survive in copies of their holders' keystores or backups, and could then sign."
+        )
     tone = "warn" if sentences else "busy"  # every reshare has pending new shares for a while
     if (waiting := quorums.get("waiting")) is not None:
         sentences.append(

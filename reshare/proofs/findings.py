@@ -48,6 +48,7 @@ class Remnant:
     is_claimed: bool = False
     threshold: int = _NO_THRESHOLD
     doubt: Doubt | None = None
+    uncopied: bool = False  # the directory of this deleted automatic backup is declared free of snapshots
 
     @property
     def is_old(self) -> bool:
@@ -189,4 +190,5 @@ def _rank(declared: Declaration) -> _Rank:
 def _declared(declared: Declaration) -> Remnant:
     since = datetime.fromtimestamp(declared.since, UTC)
     ended = None if declared.destroyed_at is None else datetime.fromtimestamp(declared.destroyed_at, UTC)
-    return Remnant(declared.party, declared.gid, declared.kind, ended is None, declared.count, since, ended)
+    remnant = Remnant(declared.party, declared.gid, declared.kind, ended is None, declared.count, since, ended)
+    return replace(remnant, uncopied=declared.file is not None and declared.file.uncopied)

@@ -113,9 +113,16 @@ class KeyReport:
         for (recorded, kind), parties in written_off.items():
             where = "of" if kind == "stolen" else "at"
             yield f"{recorded.capitalize()}, and NOT erased: {_KINDS[kind]} {where} {self.names.listed(parties)}."
-        if self.in_copies:
-            holders = self.names.listed({remnant.party for quorum in self.in_copies for remnant in quorum.holdings})
+        erased = [remnant for quorum in self.in_copies for remnant in quorum.holdings]
+        if parties := {remnant.party for remnant in erased if remnant.kind != "automatic"}:
+            holders = self.names.listed(parties)
             yield f"Erased shares may survive in copies of the keystores of {holders}, and could then sign."
+        if parties := {remnant.party for remnant in erased if remnant.kind == "automatic"}:
+            holders = self.names.listed(parties)
+            yield (
+                f"Deleted backups may survive in copies of the backup directories of {holders}, and could then sign. "
+                "A holder rules that out with VERTEX_BACKUP_DIRECTORY_UNCOPIED."
+            )
         for share in self.standing:
             if share.doubt is not None:
                 yield f"Old share {short(share.gid)} at {self.names.of(share.party)}: {_DOUBTS[share.doubt]}."
@@ -165,7 +172,8 @@ class KeyReport:
             holders, first = " or ".join(self.names.of(remnant.party) for remnant in entry), entry[0]
             rows.append((holders, _what(first), short(first.gid), _since(first), _basis(first)))
         for erased in (remnant for quorum in self.in_copies for remnant in quorum.holdings):
-            about = self.names.of(erased.party), "erased share in a copy of its keystore", short(erased.gid)
+            place = "backup directory" if erased.kind == "automatic" else "keystore"
+            about = self.names.of(erased.party), f"erased share in a copy of its {place}", short(erased.gid)
             rows.append((*about, f"erased {when(erased.ended_at)}", "its holder has not ruled out such copies"))
         return Block(f"Key {self.title}", (), ("Holder", "What", "Generation", "Since", "Basis"), rows)
 

@@ -68,6 +68,8 @@ class Coverage:
 
     def _is_uncovered(self, remnant: Remnant) -> bool:
         """A party's receipt for its old share also covers its unused new shares of attempts to replace that one."""
+        if remnant.kind == "automatic":
+            return remnant.gid in self._replaced and not remnant.uncopied
         if remnant.kind == "parked":
             origin = self._origins.get(remnant.gid, remnant.gid)
         elif remnant.kind == "share" and remnant.gid in self._replaced:

@@ -22,6 +22,7 @@ MAX_RESHARES = 2_000  # of one proof that a vertex writes
 
 Hex = Annotated[str, Meta(pattern=r"\A[0-9a-f]*\Z")]
 Id = Annotated[str, Meta(pattern=r"\A[0-9a-f]{64}\Z")]
+_Count = Annotated[int, Meta(ge=0, lt=1 << 62)]
 Kind = Literal["share", "parked", "backup", "automatic", "restored", "export", "import", "stolen"]
 
 
@@ -53,14 +54,36 @@ class EndedCard(Struct, frozen=True):
     replaced_by: str | None
 
 
+class KeyInPeriod(Struct, frozen=True):
+    """A key that the writer has held during a period, whether or not it was reshared.
+
+    `longest_seconds` is the greatest age that one of its shares reached in the period. The other fields are about the
+    present: `threshold` is None if the writer no longer holds the key, `backups` has the name of each holder with a
+    usable one, and `old_entries` counts the ledger's old shares, old backups and whole keys.
+    """
+
+    public_key: Hex
+    name: str
+    refreshes: _Count
+    longest_seconds: _Count
+    threshold: _Count | None
+    backups: list[str]
+    has_drilled_kit: bool
+    old_entries: _Count
+
+
 class Start(_Line, frozen=True, tag="start", omit_defaults=True):
-    """The vertex that wrote the proof, what was asked for, and the former cards of its peers."""
+    """The vertex that wrote the proof, what was asked for, and the former cards of its peers.
+
+    Only a proof about all keys has `keys`.
+    """
 
     format: str
     vertex: str
     time: Time
     scope: str
     former_cards: list[EndedCard] = []
+    keys: list[KeyInPeriod] = []
 
     @property
     def is_filtered(self) -> bool:

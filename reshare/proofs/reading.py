@@ -79,7 +79,7 @@ class _Reader:
         if self._count:
             raise Mismatch(_CUT_OFF)
         self._first_format.finish()
-        if not self._evidence.keys:
+        if not (self._evidence.keys or any(start.keys for start in self._evidence.starts)):
             raise Mismatch("it contains no moves or keys")
         return self._evidence
 

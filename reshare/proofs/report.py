@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
+from reshare.proofs import period_report
 from reshare.proofs.card_report import CardReport, Source, distinct
 from reshare.proofs.erasure_report import erasure_blocks
 from reshare.proofs.evidence import Evidence
@@ -74,14 +75,17 @@ def report_of(evidence: Evidence, cards: Cards, source: Source = "reader") -> Re
     unsettled = [f"Key {key.title}: {text}" for key in keys if (text := " ".join(key.problems()))]
     kits, has_losses = [block for key in keys for block in key.kit_blocks()], any(key.lost_shares for key in keys)
     in_copies = any(key.in_copies for key in keys)
-    could_sign = bool(unsettled) or in_copies
+    could_sign = bool(unsettled) or in_copies or not keys  # without a reshare, nothing is proven
     verdict = _verdict(evidence, keys, len(unsettled))
     if kits and not could_sign:
         verdict += ", but a recovery kit stands"
+    if current_shares := period_report.headline(evidence.starts):
+        verdict = f"Old shares: {verdict}. {current_shares}"
     if any(key.key.missing for key in keys):
         verdict += ". Current shares are reported as MISSING"
     warnings = [*unsettled, *(f"Key {key.title}: {text}" for key in keys if (text := " ".join(key.remarks())))]
     warnings += dict.fromkeys(text for key in keys for text in holder_warnings(key))
+    warnings += period_report.warnings(evidence.starts, evidence.keys.keys())
     if in_copies:
         warnings.append(_COPIES)
     if has_losses:
@@ -105,6 +109,7 @@ def report_of(evidence: Evidence, cards: Cards, source: Source = "reader") -> Re
     )
     standing = [key.standing_block() for key in keys if key.standing or key.in_copies] + kits
     sections = [
+        *period_report.sections(evidence.starts),
         *([Section("What may still exist", (), standing)] if standing else []),
         *identities.sections(),
         *(key.proven() for key in keys),
@@ -120,27 +125,31 @@ def report_of(evidence: Evidence, cards: Cards, source: Source = "reader") -> Re
         only_kits_stand=bool(kits) and not (could_sign or has_losses),
         only_lost_shares_stand=has_losses and not could_sign,
         keystore_copies_could_sign=in_copies,
-        is_final=not unsettled,
+        is_final=bool(keys) and not unsettled,
         is_refused=bool(identities.refusal),
     )
 
 
 def _verdict(evidence: Evidence, keys: Sequence[KeyReport], unsettled: int) -> str:
-    total = len(keys)
+    if not keys:
+        return "no key was reshared, so NOTHING is proven"
+    has_others = any(key.public_key not in evidence.keys for start in evidence.starts for key in start.keys)
+    number, total = len(keys), f"{len(keys)} reshared" if has_others else len(keys)
     if unsettled:
         return f"{unsettled} of {total} keys are NOT settled"
     moved = all(any(not attempt.is_refresh for attempt in key.completed) for key in evidence.keys.values())
     done = "have moved" if moved or evidence.lacks_ledger else "have new shares"
     if any(key.in_copies for key in keys):
-        return f"{total} of {total} keys {done}, but erased shares MAY SURVIVE in copies of keystores"
+        kinds = {remnant.kind for key in keys for quorum in key.in_copies for remnant in quorum.holdings}
+        places = "backup directories" if kinds == {"automatic"} else "keystores"
+        return f"{number} of {total} keys {done}, but erased shares MAY SURVIVE in copies of {places}"
     if losses := [key.lost_shares for key in keys if key.lost_shares]:
         causes = [words for cause, words in _CAUSES.items() if any(cause in key.write_offs for key in keys)]
-        number, shares = ("one", "share") if sum(losses) == 1 else (str(sum(losses)), "shares")
-        left = f"{number} {shares} lost, too few to sign"
-        if causes != ["lost"]:
-            left = f"{number} obsolete {shares} not erased ({', '.join(causes)}), too few of any one generation to sign"
+        shares = "one obsolete share" if sum(losses) == 1 else f"{sum(losses)} obsolete shares"
+        fate = "lost" if causes == ["lost"] else f"not erased ({', '.join(causes)})"
+        left = f"{shares} {fate}, too few of any one generation to sign"
         return f"{len(losses)} of {total} keys: {left}. All other old shares are erased"
-    return f"{total} of {total} keys {done}, and all their old shares are erased"
+    return f"{number} of {total} keys {done}, and all their old shares are erased"
 
 
 def _claims(evidence: Evidence, keys: Sequence[KeyReport]) -> Iterator[Block]:

@@ -15,13 +15,17 @@ from vertex.errors import ApiError
 
 @dataclass(frozen=True)
 class Scope:
-    """The rows of a proof. `keys` are reported even if they had no reshare. `user` is None for operators."""
+    """The rows of a proof. `keys` are reported even if they had no reshare. `user` is None for operators.
+
+    A scope without a move or a key has a `period`: its start and the time after it, each None if it is open.
+    """
 
     text: str
     attempts: QuerySet[Reshare]
     moved: QuerySet[MovedKey]
     keys: tuple[UUID, ...]
     user: ApiUser | None
+    period: tuple[datetime | None, datetime | None] | None = None
 
 
 def scope_of(
@@ -62,7 +66,9 @@ def scope_of(
         moved = moved.filter(move__created_at__lt=after)
         attempts = attempts.filter(Q(created_at__lt=after) | Q(moved__in=moved))
         words.append(f"until {cleaned(end)}")
-    return Scope(", ".join(words), attempts, moved, (share.identity_id,) if share and len(words) == 1 else (), user)
+    keys = (share.identity_id,) if share and len(words) == 1 else ()
+    period = (first, after) if move is None and share is None else None
+    return Scope(", ".join(words), attempts, moved, keys, user, period)
 
 
 def _with_earlier_stays(share: KeyShare) -> list[UUID]:

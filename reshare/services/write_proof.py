@@ -41,6 +41,7 @@ from reshare.proofs.lines import MAX_RESHARES, EndedCard, Held, KeyLine, MovedLi
 from reshare.proofs.outcomes import DecisionRecord
 from reshare.proofs.reading import read
 from reshare.proofs.report import Report, report_of
+from reshare.services.keys_in_period import keys_in_period
 from reshare.services.proof_scopes import Scope
 from vertex.errors import ApiError
 
@@ -55,7 +56,8 @@ def proof_of(scope: Scope) -> str:
     moved = list(asked.select_related("move", "share").defer("share__sealed_share").order_by("id")[: MAX_RESHARES + 1])
     _check_size(max(len(rows), len(moved)))
     titles, public_keys = _keys(scope, rows, moved)
-    if not titles:
+    in_period = keys_in_period(*scope.period, scope.user) if scope.period else []
+    if not (titles or in_period):
         raise ApiError("not_found", f"there is no reshare or move to report for {scope.text}")
     # Each key comes with its whole ledger, so that no narrow scope hides a share or a copy.
     ledger = list(Holding.objects.filter(key_id__in=public_keys).order_by("since", "id"))
@@ -75,7 +77,7 @@ def proof_of(scope: Scope) -> str:
         keys[public_keys[key_ledger.share.identity_id]].missing = _missing(key_ledger)
     names = _names({party for key in keys.values() for party in key.parties}, moved, ledger)
     cards = [EndedCard(card.name, card.digits, card.ended_at, card.replaced_by) for card in former_cards()]
-    start = lines.Start(f"vertex-moves/{lines.FORMAT}", settings.VERTEX_NAME, clock.now(), scope.text, cards)
+    start = lines.Start(f"vertex-moves/{lines.FORMAT}", settings.VERTEX_NAME, clock.now(), scope.text, cards, in_period)
     with_reasons = scope.user is None  # operators don't write them for API users
     history: list[lines.Line] = [*_reshares(rows, with_reasons), *_moves(moved, rows, with_reasons)]
     return lines.encode([start, *(key.line(names) for key in keys.values()), *history])

@@ -75,7 +75,7 @@ def check_report_page(visit):
     for gid in visit.quorums:
         assert "NOT settled" in verdict
         assert f"{gid.hex()[:12]} may still exist to sign" in text
-    if lost := re.search(r"(one|\d+) shares? lost", verdict):
+    if lost := re.search(r"(one|\d+) obsolete shares? lost", verdict):
         assert int(lost[1].replace("one", "1")) >= sum(map(holders_of, visit.real.values())), text
     listed = text.partition("What may still exist")[2].partition("What signatures prove")[0]
     for gid, shares in visit.real.items():

@@ -20,6 +20,8 @@ from peers.schedule.status import obstacle_of
 from reshare.backups import directory, keeper, news, passes
 from reshare.backups.approval import UNAPPROVED, backup_fault
 from reshare.ledger.selectors import ledgers_of
+from reshare.services.proof_scopes import scope_of
+from reshare.services.write_proof import proof_of, report_about
 from tests.decided import abort, decide
 from tests.life import Killed
 from tests.reshare.ledger.automatic import Backups, shares_in
@@ -63,6 +65,10 @@ def refresh(backups, names="abc"):
 
 def usable(sites, name):
     return ledgers_of([sites.at(name).share])[0].survival.backups
+
+
+def report_at(sites, name):
+    return report_about(proof_of(scope_of(share=sites.at(name).share)))
 
 
 def order_deletion(sites, name):
@@ -294,9 +300,11 @@ def test_directory_with_snapshots_leaves_possible_copies_until_it_is_declared_fr
         ("a", "automatic"),
         ("b", "automatic"),
     ]
+    assert report_at(sites, "c").verdict.endswith("MAY SURVIVE in copies of backup directories")
     settings.VERTEX_BACKUP_DIRECTORY_UNCOPIED = True
     backups.settle()
     assert not ledgers_of([sites.at("c").share])[0].keystore_copies
+    assert report_at(sites, "c").is_settled
 
 
 def test_restored_database_loses_no_file_and_lists_no_deleted_one(backups, sites):

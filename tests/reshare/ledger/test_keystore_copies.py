@@ -165,7 +165,10 @@ def test_lost_share_and_one_copied_keystore_are_a_quorum(sites, declare, verify)
     assert verify(proof_at(sites, "a"))[0] == 5
     state(sites, "a")
     status, printed = verify(proof_at(sites, "a"))
-    assert (status, printed.startswith("1 of 1 keys: one share lost, too few to sign. All other")) == (4, True)
+    assert (
+        status,
+        printed.startswith("1 of 1 keys: one obsolete share lost, too few of any one generation to sign. All other"),
+    ) == (4, True)
 
 
 @pytest.mark.long

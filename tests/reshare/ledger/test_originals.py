@@ -87,7 +87,7 @@ def test_lost_original_counts_until_its_operators_state_its_destruction(sites, a
         sites.become(name)
         reconcile()
     assert sites.ledgers("abd") == ["c share"]
-    assert "one share lost, too few to sign" in report_at(sites, "a").verdict
+    assert "one obsolete share lost, too few of any one generation to sign" in report_at(sites, "a").verdict
 
 
 def test_upgrade_lists_an_original_again_with_its_loss(sites):

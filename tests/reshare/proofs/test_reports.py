@@ -3,6 +3,7 @@
 import html
 import re
 from datetime import timedelta
+from itertools import product
 
 import pytest
 from django.urls import reverse
@@ -64,7 +65,8 @@ def test_leaver_that_rejected_signs_its_rejection_when_it_erases_later(
     vertex.run()
     for query in (f"move_id={at_a.id}", f"key_id={old[0].key_id}", ""):
         late = report(admin, query)
-        assert late["verdict"] == "1 of 1 keys have moved, and all their old shares are erased"
+        verdict = "1 of 1 keys have moved, and all their old shares are erased"
+        assert late["verdict"] == verdict if query else late["verdict"].startswith(f"Old shares: {verdict}. Current")
         assert re.search(f"leaves.* rejected a request to reshare these shares, {TIME} +erased {TIME}", late["text"])
         assert re.search(
             rf"stays.* two operators \(operator and approver\) approved the reshare, {TIME} ", late["text"]
@@ -101,6 +103,35 @@ def test_report_of_a_key_has_its_refreshes_parked_shares_and_backups(vertex, old
     assert re.findall("May still exist: (.*?) at", report(admin)["text"]) == ["backup of a share"]
 
 
+def test_report_of_a_period_has_every_key_with_its_longest_interval_and_its_backups(vertex, old, admin, alice):
+    forgotten = vertex.keygen(["alice", "x"], 2, "ed25519")[0].share
+    now, titles = (
+        timezone.now(),
+        [f"{key.hex()[-64:][:12]} " for key in (old[0].share.public_key, forgotten.public_key)],
+    )
+    KeyShare.objects.filter(scheme="bip340").update(activated_at=now - timedelta(days=45))
+    KeyShare.objects.filter(scheme="ed25519").update(activated_at=now - timedelta(days=400))
+    nothing = report(admin)
+    assert (nothing["verdict"].startswith("Old shares: no key was reshared"), nothing["settled"]) == (True, False)
+
+    parties = new_parties(old, refresh(vertex, old))
+    for party, holder in product(parties, parties[:2]):  # each of this vertex's three parties has its own ledger
+        about = {"gid": party.share.gid, "origin": party.share.gid, "threshold": 2, "is_old": False, "since": now}
+        Holding.objects.create(key_id=party.share.identity_id, party=holder.identity, kind="backup", **about)
+    answer = report(admin, f"from={now - timedelta(days=10):%Y-%m-%d}")
+    assert answer["verdict"] == (
+        "Old shares: 1 of 1 reshared keys have new shares, and all their old shares are erased. Current shares: "
+        "[2 keys in use, 1 without a refresh in this period, 1 without enough backups or a drilled kit]"
+    )
+    assert re.search(rf"{titles[0]} +1 +45 d 0 h +2 \[.*\], 2 needed +none", answer["text"])
+    assert re.search(rf"{titles[1]} +0 +400 d 0 h +0, 2 needed +none", answer["text"])
+    assert re.search(f"Not refreshed in this period: .* {titles[1].strip()}", answer["text"])
+
+    earlier = read(report(admin, f"until={now - timedelta(days=100):%Y-%m-%d %H:%MZ}")["proof"]).starts[0].keys
+    assert [(key.refreshes, round(key.longest_seconds / 86_400)) for key in earlier] == [(0, 300)]
+    assert [key.public_key for key in read(report(alice)["proof"]).starts[0].keys] == [forgotten.public_key.hex()]
+
+
 def test_loss_of_a_present_share_leaves_the_key_settled(vertex, old, admin):
     share = new_parties(old, refresh(vertex, old))[0].share
     present = {"gid": share.gid, "origin": share.gid, "threshold": 2, "is_old": False, "party": old[2].identity}
@@ -134,7 +165,7 @@ def test_caller_gets_only_its_own_keys_of_the_period(vertex, old, admin, alice, 
     monkeypatch.setattr(write_proof, "MAX_RESHARES", 4)
     for caller, query, err_type, cause in (
         (bob, "", "not_found", "no reshare or move"),
-        (alice, "from=2020-02-04", "not_found", "no reshare or move"),
+        (alice, "from=2020-02-04&until=2020-02-05", "not_found", "no reshare or move"),
         (alice, f"move_id={move.id}", "not_found", "no such move"),
         (alice, f"key_id={old[0].key_id}", "key_id_not_exists", "no such key"),
         (new_operator("outsider")[1], "", "not_found", "any group"),

@@ -1,0 +1,74 @@
+"""The part of a period's proof that lists every key, with its refreshes and its present backups."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+from itertools import zip_longest
+
+from django.db.models import Q
+
+from keys import clock
+from keys.models import ApiUser, KeyShare
+from keys.selectors import public_key_hex
+from reshare.ledger.selectors import KeyLedger, ledgers_of
+from reshare.proofs.lines import KeyInPeriod
+
+_BATCH = 500
+
+
+def keys_in_period(first: datetime | None, after: datetime | None, user: ApiUser | None) -> list[KeyInPeriod]:
+    """Return each key of which this vertex had an active share between these times. None leaves a side open."""
+    end = min(filter(None, (after, clock.now())))
+    shares = KeyShare.objects.filter(activated_at__lt=end).select_related("identity").defer("sealed_share")
+    if first is not None:
+        shares = shares.filter(Q(erased_at=None) | Q(erased_at__gt=first))
+    if user is not None:
+        shares = shares.filter(user=user)
+    by_key = defaultdict[str, dict[bytes, KeyShare]](dict)
+    for share in shares.order_by("activated_at"):  # this vertex may have several shares of one generation
+        by_key[public_key_hex(share.scheme, share.public_key) or ""].setdefault(bytes(share.gid or b""), share)
+    present = _present_ledgers([share for generations in by_key.values() for share in generations.values()], user)
+    return [
+        _key(public_key, list(generations.values()), present.get(public_key), first, end)
+        for public_key, generations in by_key.items()
+    ]
+
+
+def _present_ledgers(shares: Sequence[KeyShare], user: ApiUser | None) -> dict[str, KeyLedger]:
+    """Return the ledgers of those of these shares' keys that are in use now, by public key."""
+    in_use = KeyShare.objects.filter(state__in=KeyShare.SIGNING, public_key__in={share.public_key for share in shares})
+    rows = list((in_use if user is None else in_use.filter(user=user)).select_related("identity").defer("sealed_share"))
+    batches = (ledgers_of(rows[start : start + _BATCH], user) for start in range(0, len(rows), _BATCH))
+    return {
+        public_key_hex(ledger.share.scheme, ledger.share.public_key) or "": ledger
+        for batch in batches
+        for ledger in batch
+    }
+
+
+def _key(
+    public_key: str, shares: Sequence[KeyShare], ledger: KeyLedger | None, first: datetime | None, end: datetime
+) -> KeyInPeriod:
+    renewed = (share for share in shares if share.generation > 1 and share.backed_up_at is None)
+    refreshes = [share for share in renewed if first is None or (share.activated_at or first) >= first]
+    survival = ledger.survival if ledger is not None else None
+    backups = [row for row in ledger.protecting if row.is_usable_backup] if ledger is not None else []
+    names = {row.keygen_id: ledger.names.get(row.keygen_id, "") for row in backups if ledger is not None}
+    remains = ledger.exposure.holdings if ledger is not None else []
+    return KeyInPeriod(
+        public_key=public_key,
+        name=shares[-1].title,
+        refreshes=len(refreshes),
+        longest_seconds=max(_ages(shares, end)),
+        threshold=ledger.share.threshold if ledger is not None else None,
+        backups=sorted(names.values()),
+        has_drilled_kit=survival is not None and survival.by_kit,
+        old_entries=len([row for row in remains if row.is_old or row.is_whole_key]),
+    )
+
+
+def _ages(shares: Sequence[KeyShare], end: datetime) -> Iterator[int]:
+    """Yield the seconds for which each share was in use until `end`. A restored share is as old as its backup."""
+    for share, successor in zip_longest(shares, shares[1:]):
+        until = min(filter(None, (end, share.erased_at, successor and successor.activated_at)))
+        yield max(0, int((until - (share.backed_up_at or share.activated_at)).total_seconds()))
