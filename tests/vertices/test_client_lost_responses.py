@@ -277,7 +277,7 @@ def peer_changes(site: Site) -> None:
     site.acts_once("peers resume c --at a", "peer.resumed", check=DECISIONS)
     assert site.lose("peers limit c --at a").stdout.startswith("c is receipts_only")
     assert site.lose("peers relay-revoked c --at a").exit_code == 0
-    site.acts_once("peers remove c --at a --yes", "peer.removed")
+    site.acts_once("peers remove c --at a --yes --despite-keys", "peer.removed")
     site.acts_once(f"peers accept c {site.quorum.vertices['c'].card().card} --at a", "peer.accepted", check=DECISIONS)
 
 

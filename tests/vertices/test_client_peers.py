@@ -139,7 +139,7 @@ def test_commands_change_a_peer(trio: Cluster, keys: Keys) -> None:
         digits = digits.removeprefix("digits ")
         assert command(c, "peers", "suspend", "b", "--reason", "a drill").stdout.startswith("b is suspended")
         assert command(c, "peers", "resume", "b").stdout.startswith("b is active")
-        assert command(c, "peers", "remove", "b", "--yes").stdout == "b was removed\n"
+        assert command(c, "peers", "remove", "b", "--yes", "--despite-keys").stdout == "b was removed\n"
         assert command(c, "peers", "accept", "beta", card, "--digits", "0" * 30).exit_code == 1
         accepted = command(c, "peers", "accept", "beta", card, "--digits", digits)
         assert accepted.stdout == f"beta is active; its digits are {digits}\n"

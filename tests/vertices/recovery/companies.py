@@ -71,7 +71,8 @@ class People:
         shown = self.approver._client.get(f"/console/audit/decision/{decision['decision_id']}/change/")
         if (form := _Page(shown.text).forms.get("decide")) is not None:
             entered = {"decision": "confirm", "reason": "recovery", "password": self.vertex.approver_password}
-            self.approver._client.post(shown.url, data=form | entered | {"acknowledged": "on"}).raise_for_status()
+            entered |= {"acknowledged": "on", "may_ask": "nobody"}
+            self.approver._client.post(shown.url, data=form | entered).raise_for_status()
 
     def back_up(self, key: str, file: Path) -> None:
         """Follow the button on the key's page, take its one decision, and download the backup."""

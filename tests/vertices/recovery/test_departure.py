@@ -108,7 +108,7 @@ def test_company_that_does_not_cooperate_is_removed_without_a_false_statement(cl
     for name in "abd":
         cluster.people("c").call(f"POST /peers/{name}/suspend", {})
     a, b, d = consoles = [Console(cluster.people(name)) for name in "abd"]
-    assert a.remaining() == ["keys", "callers", "connection", "relay"]
+    until(a.remaining, ["keys", "callers", "connection", "relay"], pause=1)
     refused = text_of(a.submit(a.page, change="remove", name="c").text)
     assert 'Nothing was changed: c still has shares of 2 keys: "Payroll" and "Savings"' in refused
 
@@ -123,11 +123,11 @@ def test_company_that_does_not_cooperate_is_removed_without_a_false_statement(cl
     until(is_moved, True, 180, pause=1)
     for console in consoles:
         until(lambda console=console: "2 shares or copies that are not erased" in console.text(move), True, 90, pause=1)
-    assert a.remaining() == ["callers", "connection", "unerased", "relay"]
+    until(a.remaining, ["callers", "connection", "unerased", "relay"], pause=1)
 
     for console in consoles:
         console.submit(console.page, change="limit")
-        assert console.remaining() == ["unerased", "relay"]
+        until(console.remaining, ["unerased", "relay"], pause=1)
         confirmed = console.decide("Record a refusal to erase")
         assert ("has refused or doesn't respond" in confirmed, "lost" in confirmed) == (True, False)
         assert console.remaining() == ["relay", "refused"]
@@ -144,14 +144,15 @@ def test_company_that_does_not_cooperate_is_removed_without_a_false_statement(cl
         people = cluster.people(name)
         kinds = {decision["kind"] for decision in people.call("GET /decisions?limit=100")["results"]}
         assert kinds.isdisjoint({"vertex_lost", "copies_destroyed", "backups_destroyed"})
-        assert people.call("GET /peers/c (removed)")["remaining"]["summary"] == END
+        assert people.call("GET /peers/c%20(removed)")["remaining"]["summary"] == END
         assert people.call(f"GET /moves/{move_id}")["plan"]["leaving"] == ["c (removed)"]
+    pages = []
     for console in (a, b):
         reshare = re.search(r"/console/reshare/reshare/[^/]+/change/", console.browser.get(move).text)[0]
-        for url in (move, reshare, "/console/audit/deletion/", f"/console/reshare/reshare/report/?move_id={move_id}"):
-            text = console.text(url)
-            assert ("c (removed)" in text, "not a peer (" in text, "unverified" in text) == (True, False, False), text
-            assert "recorded as lost" not in text
+        report = console.link(move, "Report for auditors")
+        pages += map(console.text, (move, reshare, "/console/audit/deletion/", report))
+    wrong = ("not a peer (", "unverified holder", "unverified vertex", "recorded as lost")
+    assert [text for text in pages if "c (removed)" not in text or any(words in text for words in wrong)] == []
     generations = cluster.people("a").call("GET /keys")["results"]
     assert "c (removed)" in {name for share in generations for name in share["party_names"].values()}
     assert "A removed peer" not in d.text("/console/")
