@@ -59,7 +59,7 @@ class ShareStolen(HoldingDecision):
         with audit.recorded_last():
             for row in rows:
                 generation = Generation(row.key_id, bytes(row.gid), bytes(row.origin), row.threshold, row.is_old)
-                record_theft(generation, bytes(row.party), holder=row.holder, actor=decision.decided_by)
+                record_theft(generation, bytes(row.party), holder=row.holder, actor=decision.decided_by or "")
         wake_attempts(rows)
 
 

@@ -21,7 +21,7 @@ __all__ = ["scene"]
 READ_ONLY = {
     *("card", "keys", "moves", "proof", "report", "status", "watch"),
     *("custodians challenge", "custodians list", "decisions list", "decisions show", "kits download", "kits list"),
-    *("payments history", "payments list", "payments show", "peers former-cards", "peers list"),
+    *("payments history", "payments list", "payments show", "peers former-cards", "peers list", "peers show"),
     *("renewal status", "standing-approvals list"),
 }
 PAYMENT_COMMANDS = ("payments speed-up", "payments cancel")

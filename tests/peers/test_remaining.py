@@ -31,7 +31,7 @@ from tests.peers.made import new_keys, new_peer
 from tests.peers.plans.scene import scene
 from tests.reshare.console import submit_decision
 from tests.reshare.ledger.conftest import databases, sites
-from tests.reshare.ledger.test_proofs import proof_at
+from tests.reshare.ledger.observations import proof_at
 
 __all__ = ["databases", "scene", "sites"]
 REMOVED = "gamma (removed)"

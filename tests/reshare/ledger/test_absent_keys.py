@@ -34,8 +34,8 @@ from tests.console.pages import visible
 from tests.decided import abort, confirm_as_policy, decide
 from tests.reshare.full_disk import FullDisk
 from tests.reshare.history.pages import deletion_url, holders, reshare_url, timeline
+from tests.reshare.ledger.observations import survival_at
 from tests.reshare.ledger.test_backup_readers import Reader, alarms, apply_rule
-from tests.reshare.ledger.test_losses import survival_at
 from tests.reshare.ledger.test_originals import UNSETTLED, report_at, upgrade
 
 pytestmark = pytest.mark.long

@@ -7,11 +7,11 @@ from django.utils import timezone
 
 from audit.models import Holding
 from keys.models import ApiUser, PartyIdentity, ShareExport
-from node.gauges.ledger import holdings
 from tests.api import error_of
 from tests.audit.console import client_of
 from tests.console.cases import GID, PARTIES, changed, hexes, holding, learn_peers, move, new_key
 from tests.console.pages import visible
+from tests.reshare.ledger.observations import samples
 
 pytestmark = pytest.mark.long
 
@@ -27,10 +27,6 @@ CASES = {
     "present backups": ([("g", "backup", GID), ("a", "backup", GID)], "keep them apart", True),
     "the whole key": ([("g", "export", GID)], "A copy of the whole key could sign", True),
 }
-
-
-def samples(name):
-    return {tuple(x.labels.values()): x.value for each in holdings() for x in each.samples if x.name == name}
 
 
 @pytest.mark.parametrize("case", CASES)

@@ -33,7 +33,7 @@ from reshare.services.write_proof import report_about
 from tests.decided import abort
 from tests.reshare.history.pages import deletion_url, element, reshare_url, timeline
 from tests.reshare.ledger.claims import announce
-from tests.reshare.ledger.test_proofs import proof_at
+from tests.reshare.ledger.observations import proof_at
 
 THEN, SHOWN = datetime(2040, 1, 2, 3, 4, 5, tzinfo=UTC), "2040-01-02 03:04:05"
 

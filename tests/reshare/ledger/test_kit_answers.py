@@ -23,7 +23,8 @@ from tests.mpc.kits import kit, request_for
 from tests.mpc.simulator import identity
 from tests.reshare.console import submit_decision
 from tests.reshare.ledger.kits import certificate, drills
-from tests.reshare.ledger.test_answers import OLD, samples
+from tests.reshare.ledger.observations import samples
+from tests.reshare.ledger.test_answers import OLD
 from tests.reshare.moves import approve
 from vertex.errors import ApiError
 from vertex.kits import files

@@ -9,20 +9,15 @@ from django.utils import timezone
 from audit.holdings import take_due
 from audit.models import Decision, Deletion, Event, Holding
 from console.toolkit.forms.requests import QuorumForm, ReplacementForm
-from keys import clock
-from keys.models import KeyShare, ProtocolSession, WebhookDelivery, WebhookEndpoint
+from keys.models import KeyShare, WebhookDelivery, WebhookEndpoint
 from mpc.identity import encode_keygen_id
-from node.gauges import work
 from peers.models import Activity, Peer
 from peers.own_keys import own_keys
 from peers.plans.members import Members
 from peers.signals import peer_admitted
 from reshare import selectors
-from reshare.erasure_progress import erasures_of
-from reshare.ledger.selectors import ledgers_of_keys
 from reshare.ledger.survival import survival_of
 from reshare.models import Reshare
-from reshare.orders.queries import due_attempts
 from tests.api import error_of
 from tests.audit.console import client_of
 from tests.console.cases import GID, IDS, PARTIES, hexes, holding, learn_peers, move, new_key
@@ -31,7 +26,7 @@ from tests.decided import abort, decide
 from tests.life import start_blocked
 from tests.periodic import clean_once, run_job
 from tests.reshare.console import submit_decision
-from tests.reshare.ledger.test_answers import samples
+from tests.reshare.ledger.observations import ending_at, record, samples, survival_at
 from tests.reshare.possession.scene import confirm_despite_silence
 
 KINDS = {"lost": "share", "backup": "backup", "restored": "restored", "lost_backup": "backup", "lost_again": "restored"}
@@ -148,18 +143,6 @@ def test_holder_that_a_move_names_absent_is_marked_while_it_is_silent(operators,
     assert "absent" not in visible(viewer.get(page))
 
 
-def survival_at(sites, name):
-    sites.become(name)
-    found = ledgers_of_keys([sites.key_ids[name]])[0].survival
-    return found.recorded_lost, found.lost_vertices, found.condition
-
-
-def record(sites, name, holder, kind="vertex_lost"):
-    sites.become(name)
-    assert decide(kind, f"holder:{holder}", "admin", acknowledged=True)
-    sites.run()
-
-
 @pytest.mark.long
 def test_survival_is_true_at_each_step_of_a_recovery(sites):
     sites.generate("abc")
@@ -179,21 +162,6 @@ def test_survival_is_true_at_each_step_of_a_recovery(sites):
     lost = sites.holding("a", "c", "share")
     assert (lost.is_old, lost.lost_at is not None) == (True, True)
     assert ending_at(sites, "a") == ("complete", "lost", [])
-
-
-def ending_at(sites, name):
-    """Return the state of a vertex's reshare, whether it is lost or polled, and its alarms. All sources must agree."""
-    sites.become(name)
-    row = Reshare.objects.get()
-    shown, is_lost = selectors.reshare_detail(row), row.lost_at is not None
-    gauges = {(x.name, *x.labels.values()): x.value for each in work.reshares() for x in each.samples}
-    assert (gauges["vertex_lost_reshares",], shown["lost_at"] is not None) == (is_lost, is_lost)
-    assert gauges["vertex_open_reshares", "complete"] == (row.state == "complete" and not is_lost)
-    for refreshed in erasures_of([str(row.new_share_id)]).values():
-        assert refreshed["old_shares_lost"] == (row.state == "complete" and is_lost)
-    due = due_attempts(clock.now(), latest=clock.now() + timedelta(days=1))
-    is_polled = ProtocolSession.objects.filter(finished_at=None).exists() or bool(due)
-    return shown["state"], " ".join(["lost"] * is_lost + ["polled"] * is_polled), shown["alarms"]
 
 
 @pytest.mark.long

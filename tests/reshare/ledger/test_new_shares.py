@@ -21,7 +21,7 @@ from reshare.services.receive_receipts import bundle_of, receive
 from reshare.services.write_proof import proof_of, report_about
 from tests.console.pages import in_sight
 from tests.decided import abort, decide
-from tests.reshare.ledger.test_answers import samples
+from tests.reshare.ledger.observations import samples
 from tests.reshare.possession.scene import confirm_despite_silence
 
 pytestmark = pytest.mark.long

@@ -19,9 +19,9 @@ from reshare.services.write_proof import report_about
 from tests.console.pages import visible
 from tests.decided import abort, decide
 from tests.peers.made import new_keys
+from tests.reshare.ledger.observations import proof_at, record, survival_at
 from tests.reshare.ledger.test_backup_readers import Reader, alarms, apply_rule
-from tests.reshare.ledger.test_losses import lose_tasks_and_clean, record, survival_at
-from tests.reshare.ledger.test_proofs import proof_at
+from tests.reshare.ledger.test_losses import lose_tasks_and_clean
 
 pytestmark = pytest.mark.long
 UNSETTLED = "1 of 1 keys are NOT settled"

@@ -14,16 +14,13 @@ from reshare.proofs.rendering import as_lines
 from reshare.services.proof_scopes import scope_of
 from reshare.services.write_proof import proof_of, report_about
 from tests.decided import decide
+from tests.reshare.ledger.observations import proof_at
 from tests.reshare.ledger.test_kits_travel import new_kit
 from tests.reshare.proofs.cuts import without
 from tests.reshare.proofs.test_verifier import run
 
 __all__ = ["run"]
 pytestmark = pytest.mark.long
-
-
-def proof_at(sites, name, **filters):
-    return proof_of(scope_of(share=sites.at(name).share, **filters))
 
 
 def only_reshare(sites, name, number):

@@ -19,9 +19,7 @@ from tests.console.cases import GID, holding, learn_peers, new_key
 from tests.console.pages import visible
 from tests.decided import abort, decide
 from tests.reshare.console import submit_decision
-from tests.reshare.ledger.test_answers import samples
-from tests.reshare.ledger.test_losses import ending_at, record, survival_at
-from tests.reshare.ledger.test_proofs import proof_at
+from tests.reshare.ledger.observations import ending_at, proof_at, record, samples, survival_at
 from vertex.errors import ApiError
 
 

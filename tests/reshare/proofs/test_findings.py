@@ -97,7 +97,10 @@ LOSSES = {
     "share of a party that has signed nothing": (lambda m: lost(m, "c share"), FINAL),
     "share and its backup": (lambda m: lost(m, "c share", "c backup"), FINAL),
     "parked share": (lambda m: m.proof() + parked_and_lost("d", destroyed="ab"), FINAL),
-    "shares of two generations": (lambda m: lost(m, "c share") + parked_and_lost("d", destroyed="ab"), "2 obsolete shares lost"),
+    "shares of two generations": (
+        lambda m: lost(m, "c share") + parked_and_lost("d", destroyed="ab"),
+        "2 obsolete shares lost",
+    ),
     "share whose backup is not lost": (lambda m: lost(m, "c share", declared=[m.declared("c", "backup")]), NOT_FINAL),
     "share and another party's backup": (lambda m: lost(m, "c share", "a backup"), NOT_FINAL),
     "enough parked shares": (lambda m: m.proof() + parked_and_lost("bd", destroyed="a"), NOT_FINAL),

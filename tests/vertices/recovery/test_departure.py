@@ -7,17 +7,20 @@ from contextlib import closing
 import httpx
 import pytest
 
-from cluster.demo.console import _Page
+from cluster.demo.console import _Page, _text_of
 from cluster.embedded import open_servers
 from cluster.relay import Relay
 from tests.servers import without_embedded_servers
 from tests.vertices.outside import until
 from tests.vertices.recovery.companies import Companies
-from tests.vertices.recovery.test_story import text_of
 
 pytestmark = pytest.mark.long
 KEY_OF_C = "c" * 48
 END = "Nothing remains but 2 old shares or copies that it refuses to erase."
+
+
+def text_of(markup):
+    return " ".join(_text_of(markup).split())
 
 
 class RelayWithKeyOfC(Relay):
