@@ -7,11 +7,12 @@ import re
 from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Self
 
-from audit.models import Decision, Deletion
+from audit.models import Decision, Deletion, Event
 from audit.services.decisions import DECISION_KINDS
 
 Namer = Callable[[Collection[str]], Mapping[str, str]]
 _NAMERS: list[Namer] = []
+NAMING_EVENTS = ("user.deleted", "user.retired", "policy.deleted", "rule.deleted")  # they keep their subject's name
 _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 
@@ -62,6 +63,13 @@ def names_of(ids: Iterable[str]) -> dict[str, str]:
     for namer in _NAMERS:
         found |= namer(wanted | set(keys.values()))
     return found | {about: found[key] for about, key in keys.items() if key in found and about not in found}
+
+
+def former_names(ids: Iterable[str]) -> dict[str, str]:
+    """Return the last names of the deleted API users, policies and rules among these ids."""
+    if not (wanted := uuids_in({text.removeprefix("user:") for text in ids})):
+        return {}
+    return dict(Event.objects.filter(action__in=NAMING_EVENTS, subject__in=wanted).values_list("subject", "data__name"))
 
 
 def describe_actor(actor: str) -> str:

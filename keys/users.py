@@ -82,6 +82,7 @@ class NewApiKey(DecisionKind):
     """
 
     name = "api_key"
+    is_used_by_a_call = True
     title = "Make an API key for this user"
     meaning = "The requester is shown the API key once, and can then sign with all keys that this user has or gets."
     done = "The requester can now create the API key by repeating the same request or console action."

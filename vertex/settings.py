@@ -214,6 +214,7 @@ MIDDLEWARE = [
     "keys.accounts.sessions.SessionMiddleware",
     "vertex.middleware.ConsoleMessages",
     "keys.safeguards.revocations.RevocationMiddleware",
+    "console.toolkit.forms.middleware.FormMiddleware",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
 ]
 

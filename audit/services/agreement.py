@@ -52,6 +52,8 @@ class Agreement:
         if self.people == 2 and self.first is None:
             return AnswerEffect.PROPOSE
         if self.proposal is not None and self.first == actor:
+            if in_person and self._first_may_approve and not self.is_approved:
+                return AnswerEffect.PROPOSE  # the approver turns the proposal into an approval
             text = "you proposed this: another operator must approve it"
             raise ApiError("policy_validation_failed", text, decision_id=self.proposal.id)
         refusal = self.approval_error(actor)

@@ -101,6 +101,7 @@ class DecisionKind(ABC):
     done: ClassVar[str] = "Approved."
     reject_title: ClassVar[str] = "Reject"
     people: ClassVar[int] = 2
+    is_used_by_a_call: ClassVar[bool] = False  # its question stays open while an approval waits for that call
     logs_effects_first: ClassVar[bool] = False  # otherwise the decision's event precedes those of its effects
 
     @abstractmethod
@@ -148,7 +149,12 @@ def statement_hash(statement: Mapping[str, Any]) -> bytes:
 
 def open_proposal(*, kind: str, subject: str) -> Decision | None:
     """Return the proposal about this subject that operators can still approve, or None."""
-    return _open().filter(kind=kind, subject=subject).first()
+    return open_proposals(kind=kind).filter(subject=subject).first()
+
+
+def open_proposals(*, kind: str) -> QuerySet[Decision]:
+    """Return the proposals of this kind that operators can still approve."""
+    return Decision.objects.filter(kind=kind, state=State.PROPOSED, created_at__gt=timezone.now() - LIFE)
 
 
 @transaction.atomic
@@ -242,16 +248,21 @@ def use_decision(decision: Decision, *, actor: str) -> bool:
 
 
 @transaction.atomic
-def reject(*, kind: str, subject: str, answer: OperatorAnswer) -> Decision | None:
+def reject(
+    *, kind: str, subject: str, answer: OperatorAnswer, shown: Collection[bytes] | None = None
+) -> Decision | None:
     """Reject a change, and return its proposal if it has one. One operator is enough for that.
 
-    Raise `already_voted` if there is nothing to reject.
+    `shown` has the hashes of the statements that the operator saw. Raise FactsChanged if the proposal has another one,
+    and `already_voted` if there is nothing to reject.
     """
     check_permission(answer.actor, PROPOSE)
     DECISION_KINDS[kind].lock(subject)
-    decision = _open().select_for_update().filter(kind=kind, subject=subject).first()
+    decision = open_proposals(kind=kind).select_for_update().filter(subject=subject).first()
     if decision is None and not DECISION_KINDS[kind].may_reject(subject):
         raise ApiError("already_voted", "there is nothing left to reject: this was already decided")
+    if decision is not None and shown is not None and bytes(decision.statement_hash) not in shown:
+        raise FactsChanged
     with recorded_last():
         if decision is not None:
             _end(decision, State.REJECTED, answer)
@@ -292,10 +303,6 @@ def expire() -> int:
     """Expire proposals that nobody has approved in time, and return their number. The periodic sweep calls this."""
     old = Decision.objects.filter(state=State.PROPOSED, created_at__lte=timezone.now() - LIFE)
     return old.update(state=State.EXPIRED)
-
-
-def _open() -> QuerySet[Decision]:
-    return Decision.objects.filter(state=State.PROPOSED, created_at__gt=timezone.now() - LIFE)
 
 
 def _open_locked(kind: str, subject: str, current: bytes) -> Decision | None:

@@ -24,7 +24,7 @@ from console.toolkit.forms.decision import actor_of, origin_of
 from console.toolkit.forms.fresh import fresh_number, use_number
 from keys import users
 from keys.accounts.operators import passkey_add, passkey_remove, password_changed
-from keys.accounts.sessions import signed_in_recently
+from keys.accounts.sessions import signed_in_recently, stored_key
 from keys.models import ApiKey, Operator, Passkey, Recipient
 from keys.notifications.messages.recipients import address_set, recipient_test
 from vertex.errors import ApiError
@@ -218,5 +218,5 @@ class PasswordPage(PasswordChangeView):
 
     def form_valid(self, form: Any) -> HttpResponse:
         answer = super().form_valid(form)
-        password_changed(cast("Operator", self.request.user))
+        password_changed(cast("Operator", self.request.user), session_key=stored_key(self.request.session.session_key))
         return answer

@@ -27,6 +27,7 @@ from console.pages.policy_pages import (
     search,
     waiting_url,
 )
+from console.toolkit.forms import shown
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.lists.admins import ReadOnlyAdmin
 from console.toolkit.wording.policy_change import change_warnings, move_advice
@@ -92,6 +93,8 @@ def _page(policies: ReadOnlyAdmin, request: HttpRequest, holder: _Holder) -> Htt
             others = others.exclude(pk=holder.present.pk)
         return page(**search(request, policies, others))
     chosen = None if request.GET["policy"] == _NO_POLICY else row_or_404(Policy.objects.all(), request.GET["policy"])
+    before, after = (content_of(policy) if policy else None for policy in (holder.present, chosen))
+    shown.bind(request, before, after, holder.has_received_rules, context["waiting"])
     form = _WaiverForm(request.POST if request.method == "POST" else None, waiver_sentence(chosen, holder.keys))
     if form.is_valid():
         policy_id, confirmed = chosen.pk if chosen else None, form.cleaned_data.get("waiver", False)
@@ -100,7 +103,6 @@ def _page(policies: ReadOnlyAdmin, request: HttpRequest, holder: _Holder) -> Htt
         if changed := change(request, attach, done=done, then=back, about=about):
             return changed
     present, then = (linked_policy(policy) if policy else "" for policy in (holder.present, chosen))
-    before, after = (content_of(policy) if policy else None for policy in (holder.present, chosen))
     of_key = isinstance(holder.row, KeyShare)
     warnings = list(change_warnings(before, after, of_key=of_key))
     warnings += move_advice(before, after, holder=holder.row.pk, of_key=of_key)
@@ -122,12 +124,12 @@ def policies_of_key(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
 
 def default_policy_html(user: ApiUser, *, changeable: bool) -> SafeString:
     """Return a user's default policy as sentences, with links to a waiting change and to the page that changes it."""
-    shown = linked_policy(user.default_policy) if user.default_policy else format_html("<p>{}</p>", "none")
+    html = linked_policy(user.default_policy) if user.default_policy else format_html("<p>{}</p>", "none")
     if waiting := waiting_url(PolicyOfUser.name, str(user.pk)):
-        shown += format_html(
+        html += format_html(
             '<p class="vx-hint"><a href="{}">A change is waiting for a second operator.</a></p>', waiting
         )
     if changeable:
         url = reverse("admin:keys_policy_of_user", args=[user.pk])
-        shown += format_html('<p class="vx-row"><a class="vx-button" href="{}">Change the default policy</a></p>', url)
-    return shown
+        html += format_html('<p class="vx-row"><a class="vx-button" href="{}">Change the default policy</a></p>', url)
+    return html

@@ -19,6 +19,7 @@ from unfold.decorators import display
 from audit.models import Decision, Deletion
 from audit.risks import Rank
 from audit.searching import stored_id
+from audit.services import DeleteShare
 from audit.services.agreement import Agreement, AnswerEffect
 from audit.services.decisions import (
     DECISION_KINDS,
@@ -31,7 +32,6 @@ from audit.services.decisions import (
     statement_hash,
 )
 from audit.services.people import APPROVE, PROPOSE
-from console.toolkit.forms import once
 from console.toolkit.forms.decision import DecisionForm, actor_of
 from console.toolkit.lists.admins import KnownValuesFilter, names_on
 from console.toolkit.lists.csv_export import ExportingAdmin, plain
@@ -47,8 +47,9 @@ from console.toolkit.wording.decision_notes import (
     step_text,
 )
 from console.toolkit.wording.events import actor_name
-from console.toolkit.wording.labels import Text, badge
+from console.toolkit.wording.labels import Text, badge, without_route
 from console.toolkit.wording.summaries import Case, DecisionTexts, readings_of
+from keys.policies.approval_life import is_in_force
 from keys.policies.call_decisions import PassCall, is_revocable
 from reshare.orders.bulk_decision import DeleteShares
 from vertex.errors import ApiError
@@ -62,7 +63,12 @@ def current_question(kind: DecisionKind, subject: str, arguments: Mapping[str, A
         with transaction.atomic():
             return kind.question(subject, arguments), ""
     except ApiError as error:
-        return None, error.message
+        return None, without_route(error.message)
+
+
+def awaits_its_call(decision: Decision) -> bool:
+    """Return whether a decision is an approval that a later call can still use."""
+    return DECISION_KINDS[decision.kind].is_used_by_a_call and decision.state == State.TAKEN and is_in_force(decision)
 
 
 def agreement_on(kind: DecisionKind, question: Question | None, proposal: Decision | None) -> Agreement:
@@ -94,6 +100,9 @@ class DecisionPage:
         self.agreement = agreement_on(self.decision_kind, self.question, self.proposal)
         self.changed = self.proposal is not None and self.agreement.proposal is None
         self.form = DecisionForm(request, kind=kind, subject=subject, question=self.question)
+        if self.proposal is not None:
+            self.form.initial["proposal_hash"] = bytes(self.proposal.statement_hash).hex()
+        self._ended: Decision | None = None  # by this request
         if not self._first_has_stated_exports():  # the console asks for that only after the new shares are stored
             del self.form.fields["exports_destroyed"]
         self.may_decide = request.user.has_perm(APPROVE if self.decision_kind.people == 1 else PROPOSE)
@@ -115,40 +124,45 @@ class DecisionPage:
             return Case(self.decision_kind.name, self.subject, self.question.statement)
         return replace(Case.of(self.proposal), statement=self.question.statement)
 
-    def handle_post(self) -> HttpResponse | None:
-        """Carry out the operator's answer, and return a redirect. Return None for a GET or an invalid answer.
+    def still_applying(self, last: Decision | None) -> Decision | None:
+        """Return the last decision about this subject, unless the page asks a new question."""
+        if last is None or self.question is None:
+            return last
+        is_same = bytes(last.statement_hash) == statement_hash(self.question.statement)
+        return last if is_same and awaits_its_call(last) else None
 
-        A form that is sent again, as by a double click, gets the outcome of its first submission.
-        """
+    def handle_post(self) -> HttpResponse | None:
+        """Carry out the operator's answer, and return a redirect. Return None for a GET or an invalid answer."""
         request = self.request
         if request.method != "POST":
             return None
         if not self.may_decide:
             raise PermissionDenied
         try:
-            if request.POST.get(once.FIELD):
-                outcome = once.once(once.receipt_of(request), self._submit, needs_redis=False)
-            else:  # without an id, a new answer can't be told from a repeated one
-                outcome = self._submit()
-        except once.StillRunning:
-            messages.warning(request, "Your answer is still being processed. Reload this page to see the result.")
-        except ApiError as error:
-            messages.error(request, f"Nothing was decided: {error}.")
-        else:
-            if outcome is not None:
-                messages.success(request, outcome)
+            if self._is_answered():
+                messages.success(request, self._decided())
             elif request.user.is_authenticated:
                 return None
-        return HttpResponseRedirect(request.path)  # reload this page with the current facts
+        except ApiError as error:
+            messages.error(request, f"Nothing was decided: {error}.")
+        return HttpResponseRedirect(self._next_url())
 
-    def _submit(self) -> str | None:
-        """Check the form and carry out its answer. Return the message of success, or None if the form is refused."""
+    def _is_answered(self) -> bool:
+        """Return whether the form is valid, and confirmed with the operator's passkey or password."""
         if not self.form.confirms_with:
-            return None
+            return False
         if faults := self.faults():
             messages.error(self.request, f"Nothing was decided. {faults}")
-            return None
-        return self._decided() if self.form.is_confirmed() else None
+            return False
+        return self.form.is_confirmed()
+
+    def _next_url(self) -> str:
+        """Return this page's address, or that of the ended decision if this page would now ask a new question."""
+        ended, kind = self._ended, self.decision_kind
+        if ended is None or kind.name == DeleteShare.name or awaits_its_call(ended):
+            return self.request.path
+        is_asked_again = current_question(kind, self.subject, {})[0] is not None
+        return reverse("admin:audit_decision_change", args=[ended.pk]) if is_asked_again else self.request.path
 
     def faults(self) -> str:
         """Return in sentences why the sent form is invalid, or an empty text."""
@@ -161,10 +175,13 @@ class DecisionPage:
     def _decided(self) -> str:
         answer, kind = self.answer(), self.decision_kind.name
         if self.form.cleaned_data["decision"] == "reject":
-            reject(kind=kind, subject=self.subject, answer=answer)
+            self._ended = reject(kind=kind, subject=self.subject, answer=answer, shown=self.form.shown())
             return self.rejected
         decision = decide(kind=kind, subject=self.subject, answer=answer, arguments=self.arguments)
-        return self.proposed if decision.state == State.PROPOSED else self.done()
+        if decision.state == State.PROPOSED:
+            return self.proposed
+        self._ended = decision
+        return self.done()
 
     def done(self) -> str:
         """Return the message after the decision is taken."""
@@ -176,7 +193,7 @@ class DecisionPage:
 
     def consequence(self, step: AnswerEffect) -> Text:
         """Return what this click does, which is shown in bold beside the button."""
-        return step_text(self.agreement, step, confirms=self.confirms)
+        return step_text(self.agreement, step, actor_of(self.request), confirms=self.confirms)
 
     def meaning(self) -> Text:
         """Return what happens once the decision is taken, which is shown below the consequence."""
@@ -301,7 +318,7 @@ class DecisionAdmin(ExportingAdmin):
             last = earlier.order_by("-created_at")  # the request may have ended before anybody here decided
         else:
             last = earlier.filter(decided_at__isnull=False).order_by("-decided_at")
-        return page.handle_post() or self._page(request, page, page.proposal or last.first())
+        return page.handle_post() or self._page(request, page, page.proposal or page.still_applying(last.first()))
 
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None

@@ -12,7 +12,6 @@ from django.contrib.admin.views.main import ChangeList
 from django.contrib.auth import get_user_model
 from django.db.models import Q, QuerySet, Subquery
 from django.http import HttpRequest, HttpResponse
-from django.urls import reverse
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from unfold.decorators import display
@@ -23,11 +22,12 @@ from audit.models.events import BY_PEOPLE
 from audit.reshare_events import REPEATS
 from audit.searching import bytes_of, cleaned, spellings, whole_pattern
 from audit.services.people import OPERATOR
+from console.toolkit.lists.access_search import events_about_access
 from console.toolkit.lists.admins import BadList, KnownValuesFilter, ReadOnlyAdmin, names_on
 from console.toolkit.lists.csv_export import ExportingAdmin, plain
 from console.toolkit.lists.period import PeriodFilter
 from console.toolkit.lists.reason_search import events_with_reason
-from console.toolkit.wording.events import SENTENCES, ids_of, names_for, sentence, vocabularies_for
+from console.toolkit.wording.events import SENTENCES, names_for, sentence, vocabularies_for
 from console.toolkit.wording.labels import short
 from peers.names import events_of
 from reshare.models import Reshare
@@ -65,10 +65,9 @@ def _repeats() -> Q:
 
 
 def _wants_raw_events(request: HttpRequest) -> bool:
-    """Return whether a request is an export, or names events by their type, number or hash."""
+    """Return whether a request names events by their type, number or hash."""
     text = cleaned(request.GET.get("q", ""))
-    is_export = request.path == reverse("admin:audit_event_csv")
-    if is_export or "action" in request.GET or text.lower() in SENTENCES or _NUMBER.fullmatch(text):
+    if "action" in request.GET or text.lower() in SENTENCES or _NUMBER.fullmatch(text):
         return True
     return (digest := bytes_of(text)) is not None and len(digest) == 32 and Event.objects.filter(hash=digest).exists()
 
@@ -130,8 +129,8 @@ class EventAdmin(ExportingAdmin):
             vars(found)["warning"] = _ARCHIVED
         return found
 
-    def ids_in(self, event: Event) -> Iterable[str]:
-        return ids_of(event)
+    def names_in(self, rows: Sequence[Event]) -> dict[str, str]:
+        return names_for(rows)
 
     def get_search_results(self, request: HttpRequest, queryset: QuerySet[Any], search_term: str) -> Any:
         """Take a number for an event and those before it, unless it is in a reason, as a ticket's number would be."""
@@ -143,12 +142,12 @@ class EventAdmin(ExportingAdmin):
     def matches(self, text: str) -> Q:
         """Return the condition for the events that a search finds.
 
-        `text` is an action, an event's hash, a subject, an operator or a peer.
+        `text` is an action, an event's hash, a subject, an operator, a peer, an API user or key, a policy or a rule.
         The id of a reshare attempt (`rid`) finds all its events. `Term` adds those with a matching reason.
         """
         if text.lower() in SENTENCES:
             return Q(action=text.lower())
-        return self._about(text) | events_of(text)
+        return self._about(text) | events_of(text) | events_about_access(text)
 
     @staticmethod
     def _about(text: str) -> Q:

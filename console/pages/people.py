@@ -5,6 +5,7 @@ from typing import Any
 
 from django.contrib import admin, messages
 from django.contrib.auth import logout
+from django.core.exceptions import PermissionDenied
 from django.db.models import Model, QuerySet
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.response import TemplateResponse
@@ -18,7 +19,8 @@ from unfold.decorators import display
 from audit.services.people import OPERATOR, PROPOSE
 from console.pages.attaching import default_policy_html
 from console.pages.decisions import decision_url
-from console.pages.policy_pages import may_write
+from console.pages.policy_pages import SHOWN, may_write
+from console.toolkit.forms.middleware import mark_as_done
 from console.toolkit.lists.admins import ReadOnlyAdmin
 from console.toolkit.wording.labels import badge, counted
 from keys import users
@@ -45,7 +47,16 @@ def token_page(request: HttpRequest, token: str, bearer: str, back: str) -> Http
         "bearer": bearer,
         "back": back,
     }
-    return TemplateResponse(request, "console/token.html", context)
+    result = f"The token {token.partition('_')[0]} was shown only once. If you didn't copy it, revoke it."
+    return mark_as_done(TemplateResponse(request, "console/token.html", context), then=back, result=result)
+
+
+def confirmation_page(request: HttpRequest, chosen: QuerySet[Any], title: str, effect: str) -> HttpResponse | None:
+    """Return the page that asks before a list's action, or None once the operator has confirmed it there."""
+    if "confirmed" in request.POST:
+        return None
+    context = {"title": title, "effect": effect, "rows": chosen, "opts": chosen.model._meta}
+    return TemplateResponse(request, "console/confirm_action.html", admin.site.each_context(request) | context)
 
 
 def for_each(request: HttpRequest, chosen: QuerySet[Any], service: Callable[[Any], None], done: str) -> None:
@@ -57,6 +68,32 @@ def for_each(request: HttpRequest, chosen: QuerySet[Any], service: Callable[[Any
             messages.error(request, f"{row}: {error}.")
         else:
             messages.success(request, f"{row}: {done}.")
+
+
+def _make_key(request: HttpRequest, user: ApiUser) -> HttpResponse:
+    """Show a user's new API key, or lead to the decision that it needs first."""
+    try:
+        users.api_key_propose(user_id=user.pk, actor=actor(request))
+        _, token = users.api_key_create(user_id=user.pk, actor=actor(request))
+    except ApiError as error:
+        if error.decision_id is None:
+            messages.error(request, f"No API key was created: {error}.")
+            return HttpResponseRedirect(request.get_full_path())
+        messages.info(request, "No API key was created yet. Once another operator has approved it, ask for it again.")
+        return HttpResponseRedirect(decision_url(users.NewApiKey.name, str(user.pk)))
+    return token_page(request, token, user.name, request.path)
+
+
+def _revoke(request: HttpRequest, chosen: QuerySet[ApiKey]) -> None:
+    """Revoke API keys and tokens. Operators without the permission for that can revoke only their own tokens."""
+
+    def revoke_if_valid(key: ApiKey) -> None:
+        if key.operator_id != request.user.pk and not request.user.has_perm("keys.delete_apikey"):
+            raise ApiError("access_denied", "only the “operator” group can revoke other tokens than one's own")
+        if ApiKey.objects.filter(pk=key.pk, revoked_at=None).exists():  # a key is revoked with the one that made it
+            users.api_key_revoke(api_key=key.pk, actor=actor(request))
+
+    for_each(request, chosen, revoke_if_valid, "revoked")
 
 
 def _forget_ended_session(request: HttpRequest) -> None:
@@ -113,7 +150,12 @@ class OperatorAdmin(ReadOnlyAdmin):
         return _list_link("apikey", counted(number, "valid API key"), seen_by=operator.username)
 
     @admin.action(description="Disable", permissions=["propose"])
-    def disable(self, request: HttpRequest, chosen: QuerySet[Operator]) -> None:
+    def disable(self, request: HttpRequest, chosen: QuerySet[Operator]) -> HttpResponse | None:
+        effect = "Their sessions, tokens and webhooks end immediately. Enabling them again takes two operators."
+        if chosen.filter(pk=request.user.pk).exists():
+            effect += " This includes your own account, so you will be signed out."
+        if page := confirmation_page(request, chosen, "Disable these operators", effect):
+            return page
         for_each(request, chosen, lambda operator: operator_disable(operator, actor=actor(request)), "disabled")
         for operator in chosen.filter(is_active=False):
             if api_keys_seen_by(operator.username).exists():
@@ -121,6 +163,7 @@ class OperatorAdmin(ReadOnlyAdmin):
                     request, format_html("{} has seen {}. {}.", operator, self.seen_keys(operator), ROTATE)
                 )
         _forget_ended_session(request)
+        return None
 
     @admin.action(description="Enable again", permissions=["propose"])
     def enable(self, request: HttpRequest, chosen: QuerySet[Operator]) -> HttpResponse | None:
@@ -137,6 +180,18 @@ class OperatorAdmin(ReadOnlyAdmin):
         return None
 
 
+class OwnSessionsFilter(admin.SimpleListFilter):
+    """The filter for the signed-in operator's sessions."""
+
+    title, parameter_name = "operator", "whose"
+
+    def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, str]]:
+        return [("own", "you")]
+
+    def queryset(self, request: HttpRequest, queryset: QuerySet[Any]) -> QuerySet[Any]:
+        return queryset.filter(operator_id=request.user.pk) if self.value() else queryset
+
+
 @admin.register(ConsoleSession)
 class ConsoleSessionAdmin(ReadOnlyAdmin):
     """The list of open sessions at the console.
@@ -148,6 +203,7 @@ class ConsoleSessionAdmin(ReadOnlyAdmin):
     fields = list_display
     list_select_related = ["operator"]
     search_fields = ["operator__username", "address"]
+    list_filter = [OwnSessionsFilter]
     ordering = ["-began_at"]
     actions = ["end"]
 
@@ -174,6 +230,7 @@ class ApiUserAdmin(ReadOnlyAdmin):
     search_fields = ["name", "id", "default_policy__id"]
     who_adds = "Only the “operator” group can add API users."
     actions = ["make_key", "delete_users"]
+    change_form_template = "console/apiuser.html"
 
     def has_add_permission(self, request: HttpRequest) -> bool:
         return request.user.has_perm("keys.add_apiuser")
@@ -224,6 +281,24 @@ class ApiUserAdmin(ReadOnlyAdmin):
             messages.error(request, f"No user was created: {error}.")
             return HttpResponseRedirect(request.path)
 
+    def change_view(
+        self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
+    ) -> HttpResponse:
+        """Show a user with its valid API keys. A POST makes or revokes one."""
+        if (user := self.get_object(request, object_id)) is None or not self.has_view_permission(request):
+            return super().change_view(request, object_id, form_url, extra_context)
+        valid = user.api_keys.filter(revoked_at=None).order_by("-created_at")
+        may_manage = self.has_add_key_permission(request) and user.retired_at is None
+        if request.method != "POST":
+            context = {"api_keys": valid[:SHOWN], "may_manage": may_manage}
+            return super().change_view(request, object_id, form_url, (extra_context or {}) | context)
+        if may_manage and request.POST.get("change") == "make_key":
+            return _make_key(request, user)
+        if not may_manage or "revoke" not in request.POST:
+            raise PermissionDenied
+        _revoke(request, user.api_keys.filter(pk=request.POST["revoke"].replace("\0", "")))
+        return HttpResponseRedirect(request.path)
+
     def save_model(self, request: HttpRequest, obj: ApiUser, form: Any, change: bool) -> None:
         owner = Operator.objects.get(username=request.user.get_username())
         user, token = users.user_create(name=obj.name, owner=owner, actor=actor(request))
@@ -238,18 +313,15 @@ class ApiUserAdmin(ReadOnlyAdmin):
         if len(chosen) != 1:
             messages.error(request, "Choose one user.")
             return None
-        user = chosen[0]
-        try:
-            users.api_key_propose(user_id=user.pk, actor=actor(request))
-            _, token = users.api_key_create(user_id=user.pk, actor=actor(request))
-        except ApiError as error:
-            messages.error(request, f"No API key was created: {error}.")
-            return None
-        return token_page(request, token, user.name, reverse("admin:keys_apiuser_changelist"))
+        return _make_key(request, chosen[0])
 
     @admin.action(description="Delete or retire users without key shares", permissions=["remove"])
-    def delete_users(self, request: HttpRequest, chosen: QuerySet[ApiUser]) -> None:
+    def delete_users(self, request: HttpRequest, chosen: QuerySet[ApiUser]) -> HttpResponse | None:
+        effect = "Their API keys and webhooks end immediately. This can't be undone."
+        if page := confirmation_page(request, chosen, "Remove these API users", effect):
+            return page
         for_each(request, chosen, lambda user: users.user_delete(user_id=user.pk, actor=actor(request)), "removed")
+        return None
 
     @display(description="shares")
     def share_count(self, user: ApiUser) -> int:
@@ -276,15 +348,12 @@ class ApiKeyAdmin(ReadOnlyAdmin):
     actions = ["revoke"]
 
     def has_revoke_permission(self, request: HttpRequest) -> bool:
-        return request.user.has_perm("keys.delete_apikey")
+        own = ApiKey.objects.filter(operator_id=request.user.pk, revoked_at=None)
+        return request.user.has_perm("keys.delete_apikey") or own.exists()
 
     @admin.action(description="Revoke", permissions=["revoke"])
     def revoke(self, request: HttpRequest, chosen: QuerySet[ApiKey]) -> None:
-        def revoke_if_valid(key: ApiKey) -> None:
-            if ApiKey.objects.filter(pk=key.pk, revoked_at=None).exists():  # a key is revoked with the one that made it
-                users.api_key_revoke(api_key=key.pk, actor=actor(request))
-
-        for_each(request, chosen, revoke_if_valid, "revoked")
+        _revoke(request, chosen)
 
     @display(description="bearer")
     def bearer(self, key: ApiKey) -> str:

@@ -15,10 +15,12 @@ from unfold.decorators import display
 
 from audit.names import uuids_in
 from audit.searching import stored_id
+from audit.services.decisions import open_proposals
 from console.pages import attaching
 from console.pages.callers import callers_of_policy
 from console.pages.policy_pages import SHOWN, change, check_may_write, may_write, page_url, render, row_or_404, search
 from console.pages.rules import RuleAdmin
+from console.toolkit.forms import shown
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.forms.policy import PolicyForm, ScheduleForm
 from console.toolkit.lists.admins import FirstRows, ReadOnlyAdmin
@@ -98,17 +100,24 @@ class PolicyAdmin(ReadOnlyAdmin):
         if not self.has_view_permission(request):
             raise PermissionDenied
         policy = row_or_404(self.get_queryset(request), object_id)
+        holders = _holders(policy)
+        shown.bind(request, content_of(policy), schedule_of(policy), bool(holders["keys"] or holders["users"]))
         if request.method == "POST":
             return _change(request, policy) or HttpResponseRedirect(request.path)
         rules = {rule.name: rule for rule in policy.rules.all()}
+        proposals = open_proposals(kind=editing.RemoveRule.name).filter(subject__startswith=str(policy.pk))
+        removals = {proposal.subject: page_url(proposal) for proposal in proposals}
         of_rules, overall = policy_sentences(content_of(policy))
         context = {
-            "rules": [(rules[name], sentences_html(sentences)) for name, sentences in of_rules],
+            "rules": [
+                (rules[name], sentences_html(sentences), removals.get(f"{policy.pk}:{rules[name].pk}"))
+                for name, sentences in of_rules
+            ],
             "overall": sentences_html(overall),
             "has_grants": policy.has_grants,
             "overdue": overdue_under(policy)[:SHOWN],
             "may_write": may_write(request),
-            **_holders(policy),
+            **holders,
         }
         return render(request, self, "policy", title=policy.name, original=policy, policy=policy, **context)
 
@@ -122,6 +131,7 @@ class PolicyAdmin(ReadOnlyAdmin):
         """Show the form of a policy's refreshes. A POST changes them, or proposes that."""
         check_may_write(request)
         policy = row_or_404(Policy.objects.all(), object_id)
+        shown.bind(request, schedule_of(policy))
         form = ScheduleForm(request.POST if request.method == "POST" else None, initial=schedule_of(policy))
         if form.is_valid():
             store = partial(schedule_set, policy_id=policy.pk, **form.cleaned_data, actor=actor_of(request))

@@ -16,7 +16,7 @@ from django.utils.html import format_html
 from audit.services.people import PROPOSE
 from console.pages.plans import lines_of, progress_url, whole_request
 from console.pages.policy_pages import page_url, render
-from console.toolkit.forms import once
+from console.toolkit.forms import once, shown
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.forms.fields import Printable
 from console.toolkit.forms.kits import KitForm
@@ -161,6 +161,7 @@ def _page(
         form = make_form(request.POST if request.method == "POST" else None, Members.read())
     except ApiError as error:
         return page(closed=f"This request can't be made: {error.message}.")
+    shown.bind(request, [share.id for share in shares])
     why = "Optional. Operators at every company see this before they approve."
     form.fields["reason"] = Printable(label="Reason", required=False, max_length=MAX_REQUEST_REASON, help_text=why)
     receipt = once.receipt_of(request)

@@ -9,6 +9,8 @@ from django.template.response import TemplateResponse
 
 from audit.services.people import PROPOSE
 from console.pages.decisions import decision_url
+from console.pages.policy_pages import waiting_url
+from console.toolkit.forms import shown
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.lists.admins import ReadOnlyAdmin
 from keys.models import Stop
@@ -25,6 +27,8 @@ class StopAdmin(ReadOnlyAdmin):
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
         if not self.has_view_permission(request):
             raise PermissionDenied
+        stop = Stop.objects.first()
+        shown.bind(request, stop and stop.stopped_at)
         if request.method == "POST":
             if not request.user.has_perm(PROPOSE):
                 raise PermissionDenied
@@ -36,7 +40,8 @@ class StopAdmin(ReadOnlyAdmin):
             "title": "Emergency stop",
             "opts": self.opts,
             "media": self.media,
-            "stopped": Stop.objects.first(),
+            "stopped": stop,
+            "waiting": waiting_url(stopping.StartDecision.name, stopping.SUBJECT),
             "lost_periods": lost_periods.recent(),
             "may_stop": request.user.has_perm(PROPOSE),
             "start_url": decision_url(stopping.StartDecision.name, stopping.SUBJECT),

@@ -11,6 +11,7 @@ from unfold.decorators import display
 from audit.searching import pattern
 from console.pages.people import actor, for_each
 from console.toolkit.lists.admins import GrowingAdmin, KnownValuesFilter, ReadOnlyAdmin
+from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import badge
 from keys.models import WebhookDelivery, WebhookEndpoint
 from keys.notifications.webhooks.endpoints import delivery_retry, endpoint_delete
@@ -34,8 +35,8 @@ class ManagedAdmin(ReadOnlyAdmin):
 @admin.register(WebhookEndpoint)
 class WebhookEndpointAdmin(ManagedAdmin):
     empty_text = "Create a webhook with POST /webhooks to notify your server of events at this vertex."
-    list_display = ["address", "bearer", "state", "wanted", "created_by", "created_at"]
-    fields = ["url", "bearer", "state", "wanted", "created_by", "created_at", "disabled_at"]
+    list_display = ["address", "bearer", "state", "wanted", "creator", "created_at"]
+    fields = ["url", "bearer", "state", "wanted", "creator", "created_at", "disabled_at"]
     search_fields = ["url", "user__name", "id"]
     list_select_related = ["user"]
     ordering = ["-created_at"]
@@ -51,6 +52,10 @@ class WebhookEndpointAdmin(ManagedAdmin):
     @display(description="URL", ordering="url")
     def address(self, endpoint: WebhookEndpoint) -> SafeString:
         return _address(endpoint)
+
+    @display(description="created by", ordering="created_by")
+    def creator(self, endpoint: WebhookEndpoint) -> SafeString | str:
+        return actor_name(endpoint.created_by, {str(endpoint.user_id): str(endpoint.user)})
 
     @display(description="events about")
     def bearer(self, endpoint: WebhookEndpoint) -> str:
@@ -68,7 +73,7 @@ class WebhookEndpointAdmin(ManagedAdmin):
 @admin.register(WebhookDelivery)
 class WebhookDeliveryAdmin(ManagedAdmin, GrowingAdmin):
     empty_text = "Webhook messages appear here, including failed ones."
-    list_display = ["event", "address", "state_badge", "attempts", "error", "created_at"]
+    list_display = ["event", "address", "state_badge", "attempts", "problem", "created_at"]
     list_filter = ["state", ("event", KnownValuesFilter)]
     known_values = {"event": sorted((*EVENTS, TEST))}
     fields = [
@@ -78,7 +83,7 @@ class WebhookDeliveryAdmin(ManagedAdmin, GrowingAdmin):
         "state_badge",
         "attempts",
         "status",
-        "error",
+        "problem",
         "next_at",
         "created_at",
         "finished_at",
@@ -100,6 +105,11 @@ class WebhookDeliveryAdmin(ManagedAdmin, GrowingAdmin):
         for_each(
             request, chosen, lambda row: delivery_retry(delivery_id=row.id, actor=actor(request)), "will be sent again"
         )
+
+    @display(description="error")
+    def problem(self, delivery: WebhookDelivery) -> str:
+        has_failed = delivery.status is not None and delivery.state != WebhookDelivery.State.DELIVERED
+        return delivery.error or (f"HTTP {delivery.status}" if has_failed else "–")
 
     @display(description="endpoint")
     def address(self, delivery: WebhookDelivery) -> SafeString:

@@ -13,6 +13,7 @@ from django.utils.safestring import SafeString
 from django.utils.text import capfirst
 
 from audit.passkeys import is_at_ip_address
+from console.toolkit.forms.shown import digest_of
 from console.toolkit.menu import CHANGES, TITLES, Menu, menu
 from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import badge, name_and_id, plain_state, short, typed_text, whole, with_capital
@@ -26,6 +27,7 @@ register.filter("badge", badge)
 register.filter("party", name_and_id)
 register.filter("vertex", party_label)
 register.filter("holder", holder_label)
+register.filter("digest", digest_of)
 register.filter("short", short)
 register.filter("whole", whole)
 register.filter("typed", typed_text)

@@ -18,7 +18,7 @@ from audit.models import Decision
 from audit.passkey_proofs import Proof
 from audit.services import DecisionKind, Question
 from audit.services.people import OPERATOR, PROPOSE, check_permission
-from keys.models import ApiKey, Operator, Passkey, WebhookEndpoint
+from keys.models import ApiKey, ConsoleSession, Operator, Passkey, WebhookEndpoint
 from keys.models.people import EMERGENCY
 from keys.notifications.messages.recipients import address_store, valid_address
 from keys.notifications.webhooks.endpoints import endpoints_disable
@@ -110,6 +110,7 @@ def operator_ensure(
             validate_password(entry.password, operator)
             operator.set_password(entry.password)
         changes["password"] = True
+        ConsoleSession.objects.filter(operator_id=operator.pk, operator__isnull=False).delete()
     if entry.account and operator.provider_id != entry.account and (reset_account or not operator.provider_id):
         operator.provider_id = entry.account
         changes["account"] = entry.account
@@ -135,15 +136,17 @@ def tokens_revoke(operator: Operator, *, actor: str) -> None:
 
     Called after a change of password, because a thief of the old password may have created tokens.
     """
+    owner = OPERATOR + operator.username
     for token in operator.tokens.filter(revoked_at=None):
         ApiKey.objects.filter(pk=token.pk).update(revoked_at=timezone.now())
-        audit.record(action="api_key.revoked", actor=actor, subject=token.public_id, data={})
+        audit.record(action="api_key.revoked", actor=actor, subject=token.public_id, data={"owner": owner})
 
 
 @transaction.atomic
-def password_changed(operator: Operator) -> None:
-    """Record that an operator has a new password, and revoke the operator's tokens."""
+def password_changed(operator: Operator, *, session_key: str = "") -> None:
+    """Record that an operator has a new password, and end the operator's tokens and sessions but the stored one."""
     name = f"operator:{operator.username}"
+    operator.sessions.exclude(session_key=session_key).delete()
     tokens_revoke(operator, actor=name)
     audit.record(action="operator.password_changed", actor=name, subject=name, data={})
 

@@ -33,6 +33,7 @@ class ShareBackup(DecisionKind):
     """The decision that replaces the API key and the grant `allows`, for one encrypted backup."""
 
     name = SHARE_BACKUP
+    is_used_by_a_call = True
     title = "Back up this share"
     meaning = (
         "An operator who approved can then download one backup from the key's page. Only the backup key can decrypt "

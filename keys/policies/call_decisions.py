@@ -29,6 +29,8 @@ def is_futile(share: KeyShare, action: str) -> bool:
 class _Call(DecisionKind):
     """The decision of operators about one call. After the approval, the API user repeats the call."""
 
+    is_used_by_a_call = True
+
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
         keys = KeyShare.objects.select_for_update(of=("self",), no_key=True).select_related("user__owner")
         share = keys.filter(id=UUID(arguments["key_id"])).first() if "key_id" in arguments else None

@@ -39,6 +39,7 @@ class Rescue(DecisionKind):
         "change can still be completed, do that instead."
     )
     done = "Approved. The rescue backup is created when you download it."
+    is_used_by_a_call = True
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
         row, share = lock_stranded(subject)

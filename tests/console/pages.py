@@ -44,8 +44,9 @@ def url(model: type, page: str = "changelist", *args: Any) -> str:
     return reverse(f"admin:keys_{model.__name__.lower()}_{page}", args=args)
 
 
-def run_action(client: Client, model: type, action: str, *rows: Any) -> Any:
-    return client.post(url(model), {"action": action, "_selected_action": [row.pk for row in rows]}, follow=True)
+def run_action(client: Client, model: type, action: str, *rows: Any, **fields: str) -> Any:
+    chosen = {"action": action, "_selected_action": [row.pk for row in rows]}
+    return client.post(url(model), chosen | fields, follow=True)
 
 
 def list_of(model: Any) -> str:

@@ -108,9 +108,8 @@ def test_invalid_form_decides_nothing(changes: dict[str, str]) -> None:
 
 def sent_form(client: Client, deletion: Deletion, **changes: str) -> dict[str, str]:
     """Return the fields that a browser sends after it has opened the page."""
-    return form(
-        deletion, form_id=re.findall(r'name="form_id" value="(\w+)"', page_text(client, deletion))[0], **changes
-    )
+    token = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', page_text(client, deletion))[0]
+    return form(deletion, csrfmiddlewaretoken=token, **changes)
 
 
 def notes(answer) -> list[tuple[str, str]]:
@@ -127,9 +126,10 @@ def test_double_click_reports_the_first_outcome(settings: Settings, two_person, 
     assert notes(client.post(url(deletion), sent | {"password": "wrong"}))[0][0] == "error"
     assert notes(client.post(url(deletion), sent, follow=True)) == [("success", outcome)]
     events = Event.objects.count()
-    assert notes(client.post(url(deletion), sent, follow=True)) == [("success", outcome)]
+    [repeated] = client.post(url(deletion), sent, follow=True).context["messages"]
+    assert f"nothing more was changed. The result then was: {outcome}" in repeated.message
     assert Event.objects.count() == events
-    assert notes(client.post(url(deletion), sent | {"form_id": "new"}, follow=True))[0][0] == "error"
+    assert notes(client.post(url(deletion), sent | {"csrfmiddlewaretoken": "new"}, follow=True))[0][0] == "error"
 
 
 def test_outcome_is_not_shared_with_another_operator_or_answer() -> None:

@@ -81,7 +81,7 @@ def test_only_users_without_shares_are_deleted() -> None:
     bare, _ = user_create(name="bare", owner=None, actor="admin")
     holder, _ = user_create(name="holder", owner=None, actor="admin")
     share(holder, state="superseded")
-    answer = run_action(client_of("operator"), ApiUser, "delete_users", bare, holder)
+    answer = run_action(client_of("operator"), ApiUser, "delete_users", bare, holder, confirmed="yes")
     assert "owns key shares" in answer.content.decode()
     assert [user.name for user in ApiUser.objects.all()] == ["holder"]
 

@@ -23,7 +23,9 @@ pytestmark = pytest.mark.usefixtures("operators")
 
 def act(client, model, action, *rows):
     return client.post(
-        f"/console/keys/{model}/", {"action": action, "_selected_action": [row.pk for row in rows]}, follow=True
+        f"/console/keys/{model}/",
+        {"action": action, "_selected_action": [row.pk for row in rows], "confirmed": "yes"},
+        follow=True,
     )
 
 

@@ -19,7 +19,6 @@ from unfold.widgets import UnfoldAdminPasswordWidget, UnfoldAdminTextareaWidget,
 from audit import passkey_proofs, passkeys
 from audit.services import OperatorAnswer, Question, record, statement_hash
 from audit.services.decisions import KIT_RISK
-from console.toolkit.forms import once
 from console.toolkit.forms.fresh import fresh_number, use_number
 from vertex.throttles import TooManyPasswords, password_attempt
 
@@ -39,7 +38,7 @@ class DecisionForm(forms.Form):
     """The operator's answer. The checkbox `acknowledged` appears only if there is a condition to confirm."""
 
     statement_hash = forms.RegexField(r"\A[0-9a-f]{64}\Z", widget=forms.HiddenInput)
-    form_id = forms.CharField(required=False, widget=forms.HiddenInput)  # see `once`
+    proposal_hash = forms.RegexField(r"\A[0-9a-f]{64}\Z", required=False, widget=forms.HiddenInput)  # see `shown`
     reason = _Lines(max_length=1000, widget=UnfoldAdminTextareaWidget(attrs={"rows": 1}))
     password = forms.CharField(
         max_length=4096,
@@ -73,7 +72,6 @@ class DecisionForm(forms.Form):
             del self.fields["passkey"], self.fields["nonce"]
         # If there are no facts to approve, operators can only reject. They need no valid hash, so hash an empty dict.
         self.initial["statement_hash"] = statement_hash(question.statement if question is not None else {}).hex()
-        self.initial[once.FIELD] = once.form_id(request)
         if question is None or KIT_RISK not in question.statement:
             del self.fields["accept_kit_risk"]
         if question is None or not question.condition:
@@ -156,6 +154,10 @@ class DecisionForm(forms.Form):
             accepts_kit_risk=fields.get("accept_kit_risk", False),
             exports_destroyed=fields.get("exports_destroyed", False),
         )
+
+    def shown(self) -> list[bytes]:
+        """Return the hashes of the facts that the page has shown, and of those that its proposal was about."""
+        return [bytes.fromhex(self.cleaned_data[name]) for name in ("statement_hash", "proposal_hash")]
 
     def _has_password(self) -> bool:
         operator = self._request.user

@@ -12,7 +12,7 @@ from vertex_input.errors import InputError
 
 from console.chains.table import hints_of
 from console.toolkit.wording.assets import NamedAsset
-from console.toolkit.wording.labels import with_capital
+from console.toolkit.wording.labels import with_capital, without_route
 from console.toolkit.wording.number_words import in_words
 from keys.validation.fields import MAX_NAME
 from transactions.chains import ETHEREUM
@@ -29,7 +29,7 @@ class ServiceForm(forms.Form):
             field, text = "name", error.message
         elif field not in self.fields:
             field, text = "", error.message
-        self.add_error(field or None, as_sentence(text))
+        self.add_error(field or None, as_sentence(without_route(text)))
 
 
 def as_sentence(text: str) -> str:

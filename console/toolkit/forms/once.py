@@ -1,6 +1,7 @@
-"""Forms that take effect once, however often a browser sends them."""
+"""The stored outcomes of forms, so that each takes effect once, however often a browser sends it."""
 
 import json
+import re
 import secrets
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -18,7 +19,7 @@ FIELD = "form_id"  # a hidden field, which distinguishes a repeated form from a 
 _KEPT = 86_400  # seconds for which an outcome is known
 _LONGEST, _PATIENCE = 600, 20  # seconds that a change may take, and that its repetition waits for it
 # No hash of a password may be stored, and each click makes a new signature.
-_CREDENTIALS = ("csrfmiddlewaretoken", "password", "passkey")
+_CREDENTIALS = re.compile("csrfmiddlewaretoken|passkey|.*password[12]?")
 
 
 class StillRunning(ApiError):
@@ -36,7 +37,7 @@ def form_id(request: HttpRequest) -> str:
 
 def receipt_of(request: HttpRequest) -> str:
     """Return the name of a sent form's outcome. It depends on the operator, the page and all input but credentials."""
-    sent = sorted(field for field in request.POST.lists() if field[0] not in _CREDENTIALS)
+    sent = sorted(field for field in request.POST.lists() if not _CREDENTIALS.fullmatch(field[0]))
     return TH("form", json.dumps([request.user.get_username(), request.path, sent]).encode()).hex()
 
 

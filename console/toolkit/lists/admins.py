@@ -1,6 +1,6 @@
 """The base classes of the console's lists, and their search."""
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import reduce
 from operator import or_
 from typing import Any, ClassVar, cast
@@ -25,6 +25,7 @@ from unfold.decorators import display
 from audit.names import names_of
 from audit.searching import MAX_SEARCH, bytes_of, cleaned, pattern, spellings
 from audit.services.people import PROPOSE
+from console.toolkit.forms import shown
 from console.toolkit.lists.search_terms import TOO_MANY_KEYS, is_incomplete, terms_of
 from console.toolkit.wording.labels import badge, short
 from reshare.models import Reshare
@@ -86,6 +87,10 @@ class ReadOnlyAdmin(ModelAdmin):
         """Return the row's ids for which the list page needs names. Subclasses override this and use `names_on`."""
         return ()
 
+    def names_in(self, rows: Sequence[Any]) -> dict[str, str]:
+        """Return the names for the ids of these rows."""
+        return names_of(identifier for row in rows for identifier in self.ids_in(row))
+
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
         """Show the list. Show an error for a bad search or filter, where Django would show the unfiltered list."""
         try:
@@ -121,6 +126,8 @@ class ReadOnlyAdmin(ModelAdmin):
         for chosen in request.POST.getlist(ACTION_CHECKBOX_NAME):
             if "\0" in chosen or self._equals(self.opts.pk.name, chosen) is None:
                 raise BadList("A selected row has an invalid id.")
+        if request.POST.get("select_across") == "1":  # the form then names no rows
+            shown.bind(request, queryset.count())
         return super().response_action(request, queryset)
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:
@@ -155,7 +162,7 @@ class ReadOnlyAdmin(ModelAdmin):
         except (IncorrectLookupParameters, DisallowedModelAdminLookup) as error:
             raise BadList("The URL contains an unknown filter, value or page number.") from error
         rows = list(found.result_list)
-        names = names_of(identifier for row in rows for identifier in self.ids_in(row))
+        names = self.names_in(rows)
         for row in rows:
             row.names = names
         found.result_list = rows

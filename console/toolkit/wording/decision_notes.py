@@ -76,7 +76,7 @@ def missing(agreement: Agreement, reader: str = "", *, confirms: bool = False) -
     return f"Waiting for {who}, such as {get_text_list([*names], 'or')}."
 
 
-def step_text(agreement: Agreement, step: AnswerEffect, *, confirms: bool = False) -> str:
+def step_text(agreement: Agreement, step: AnswerEffect, reader: str = "", *, confirms: bool = False) -> str:
     """Return the sentences that tell an operator whether their click decides, or needs a second operator."""
     noun = "confirmation" if confirms else "approval"
     if step is AnswerEffect.DECIDE:
@@ -84,6 +84,9 @@ def step_text(agreement: Agreement, step: AnswerEffect, *, confirms: bool = Fals
         return f"{second}Your {noun} decides for this vertex."
     if agreement.first is None:
         return f"{missing(agreement, confirms=confirms)} You would be the first, which has no effect by itself."
+    if agreement.first == reader:
+        missing_answer = "a confirmation" if confirms else "an approval"
+        return f"Your proposal is not {missing_answer} yet. Once you give it, any second operator can decide."
     first = agreement.first.removeprefix(OPERATOR)
     return (
         f"You would be the first, and {first} must then {'confirm' if confirms else 'approve'} on this page. "

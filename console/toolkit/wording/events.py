@@ -15,7 +15,7 @@ from django.utils.safestring import SafeString
 
 from audit import reshare_events
 from audit.models import Event
-from audit.names import TypedName, names_of
+from audit.names import TypedName, former_names, names_of, uuids_in
 from audit.peer_names import FIELD, as_keygen_id, parties_in, with_peers
 from audit.services.decisions import DECISION_KINDS
 from console.toolkit.wording.effects import html
@@ -48,7 +48,7 @@ SENTENCES: dict[str, str] = {
     "reshare.failed": "New shares could not be made: {subject}",
     "address.named": "{actor} gave the name “{name}” to the address {whole_subject}",
     "address.removed": "{actor} removed the name “{name}” of the address {whole_subject}",
-    "api_key.created": "{actor} created an API key for {subject}",
+    "api_key.created": "{actor} created the API key {api_key} for {subject}",
     "api_key.revoked": "{actor} revoked the API key {subject}",
     # Nothing records `approval.*` any more, but stored events have these types.
     "approval.approved": "{actor} approved a call ({action}) with {subject}",
@@ -105,7 +105,7 @@ SENTENCES: dict[str, str] = {
     "operator.login_failed": "Signing in as {subject} failed {refused} times, last from {address}",
     "operator.password_changed": "{actor} has a new password",
     "operator.session_ended": "{actor} ended a console session of {subject}",
-    "operator_token.created": "{actor} created an API token for {subject}",
+    "operator_token.created": "{actor} created the API token {api_key} for {subject}",
     "pair.banned": "This vertex no longer signs with {peer} under {subject}, because a check failed",
     "party.downgraded": "{subject} downgraded from the corrected multiplication protocol to the old one",
     "party.named": "{actor} named a holder of a key “{name}”",
@@ -178,6 +178,11 @@ SENTENCES: dict[str, str] = {
     "webhook.disabled": "The webhook to {url} was disabled, because it returned HTTP 410 or its creator lost access",
     "webhook.retried": "{actor} retried a webhook message",
 }
+# The field that an event may lack, and the words that it adds.
+_ABOUT_API_KEYS = {
+    "user.created": ("api_key", " with the API key {api_key}"),
+    "api_key.revoked": ("owner", " of {owner}"),
+}
 _DENIED_BY_NO_RULE = "This vertex refused a call ({action}) by {actor} with {subject}: {reason}"
 _ABSENT_AT_HOLDER = "{holder} reported that its old share was missing in {subject}, so it may still exist"
 _ABSENT_HERE = "This vertex had to destroy a share, but its data key was missing, so it may still exist: {subject}"
@@ -198,12 +203,21 @@ _WAITS_BY_NO_RULE = "This vertex required approval for a call ({action}) by {act
 def ids_of(event: Event) -> set[str]:
     """Return all texts in an event that could be ids, so that their names can be looked up."""
     texts = (value for value in event.data.values() if isinstance(value, str))
-    return {event.subject, event.actor, *texts, *parties_in(event.subject, event.data)}
+    return {event.subject, event.actor, *texts, *parties_in(event.subject, event.data), *_removal(event).values()}
+
+
+def _removal(event: Event) -> dict[str, str]:
+    """Return the ids of the `policy` and the `rule` if an event is about the decision to remove a rule."""
+    if not event.action.startswith("decision.") or len(ids := uuids_in(event.subject.split(":"))) != 2:
+        return {}
+    return {"policy": ids[0], "rule": ids[1]}
 
 
 def names_for(events: Iterable[Event]) -> dict[str, str]:
     """Return the names of everything that these events mention."""
-    return names_of(identifier for event in events for identifier in ids_of(event))
+    ids = {identifier for event in events for identifier in ids_of(event)}
+    names = names_of(ids)
+    return former_names(ids - names.keys()) | names
 
 
 def vocabularies_for(events: Iterable[Event]) -> Mapping[str, Vocabulary]:
@@ -225,6 +239,10 @@ def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabul
         text = _WAITS if event.data.get("rule") is not None else _WAITS_BY_NO_RULE
     if event.action.startswith("decision.") and "key_id" in event.data:  # the subject is only the call's hash
         text = text.replace("{subject}", "a call ({action}) with {key_id}")
+    if removal := _removal(event):
+        text = text.replace("{subject}", "the rule {rule} of the policy {policy}")
+    if event.action in _ABOUT_API_KEYS and event.data.get(_ABOUT_API_KEYS[event.action][0]):
+        text += _ABOUT_API_KEYS[event.action][1]
     if event.action == "plan.ended" and event.data.get("kits"):
         text = _KITS_ENDED
     if event.data.get("key_absent"):
@@ -232,7 +250,7 @@ def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabul
     if event.action == "erasure.memory_cleared":
         text += ". This is only reported, not checked" if event.data.get("only_reported") else ""
         text += ". After importing or exporting a private key, restart web to clear its memory too"
-    values: dict[str, Any] = {**event.data, "subject": event.subject}
+    values: dict[str, Any] = {**event.data, **removal, "subject": event.subject}
     fields = {field for _, field, _, _ in Formatter().parse(text) if field}
     peers = _peers_in(event, names)
     texts = {field: value for field in fields if isinstance(value := values.get(field), str)}
@@ -305,7 +323,7 @@ def _shown(field: str, value: Any, names: Mapping[str, str]) -> SafeString | str
         return DECISION_KINDS[value].title
     if isinstance(value, list):
         return ", ".join(str(item).replace("_", " ") for item in value) or "none"
-    if field == "subject" and str(value).startswith("operator:"):
+    if field in ("subject", "owner") and str(value).startswith("operator:"):
         return actor_name(str(value), names)
     if value is None or value == "":
         return "none"

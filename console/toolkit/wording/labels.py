@@ -140,6 +140,11 @@ def short(value: str) -> SafeString:
     )
 
 
+def without_route(message: str) -> str:
+    """Return an API error's message without its closing hint about a route that lists something."""
+    return re.sub(r"[.:] (Use )?GET /\S+ (to list|lists) the \w+$", "", message)
+
+
 def named(value: str, names: Mapping[str, str]) -> SafeString | str:
     """Return the name for an id, in bold. Hovering shows the id. If there is no name, return the id, shortened."""
     if value in names:

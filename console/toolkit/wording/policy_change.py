@@ -72,7 +72,8 @@ def unchecked_warnings(policy: Content, repeated: RepeatedRules | None = None) -
 def change_warnings(now: Content | None, then: Content | None, *, of_key: bool) -> Iterator[Risk]:
     """Yield the warnings about a change between two results of `content_of`."""
     now, then = now or _NO_POLICY, then or _NO_POLICY
-    yield from (caution(text, "Check that the remaining rules are enough.") for text in _ended_rules(now, then))
+    advice = "Check that the remaining rules are enough." if then["rules"] else "No rule of this policy is left."
+    yield from (caution(text, advice) for text in _ended_rules(now, then))
     yield from unchecked_warnings(then)
     if granted := set(then["allows"]) - set(now["allows"]):
         text = f"New permission: {actions_text(granted)} may bypass the rules about signatures."

@@ -41,7 +41,7 @@ def is_signed_in(browser: Client, **headers: str) -> bool:
 
 
 def actions(browser: Client, model: str, action: str, *rows: Any) -> Any:
-    chosen = {"action": action, "_selected_action": [row.pk for row in rows]}
+    chosen = {"action": action, "_selected_action": [row.pk for row in rows], "confirmed": "yes"}
     return browser.post(f"/console/keys/{model}/", chosen, follow=True)
 
 

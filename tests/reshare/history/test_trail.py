@@ -206,7 +206,7 @@ def test_event_list_has_one_row_per_fact_and_links_to_the_raw_events(sites):
     hidden = Event.objects.get(action="reshare.book")
     for query in ({"q": hidden.action}, {"q": hidden.seq}, {"q": bytes(hidden.hash).hex()}, {"action": hidden.action}):
         assert hidden in client.get(list_of(Event), query).context["cl"].result_list, query
-    assert hidden.action in client.get(f"{list_of(Event)}csv/").getvalue().decode()
+    assert hidden.action in client.get(f"{list_of(Event)}csv/?detail=all").getvalue().decode()
 
 
 @pytest.mark.check
