@@ -217,6 +217,7 @@ def api_key_revoke(*, api_key: str, user_id: UUID | None = None, actor: str, cal
     key = _revocable(api_key, user_id)
     if key.user_id is not None:  # an operator's token makes no further ones
         lock_api_keys_of(key.user_id)
+    owner = f"operator:{key.operator.username}" if key.operator is not None else str(key.user_id)
     family = [key.public_id]
     for member_id in family:  # the loop also visits the ids that it appends
         made = ApiKey.objects.filter(issued_to=MADE_WITH + member_id).exclude(public_id=caller)
@@ -231,7 +232,7 @@ def api_key_revoke(*, api_key: str, user_id: UUID | None = None, actor: str, cal
     ApiKey.objects.filter(public_id__in=ended).update(replaced_by="")
     with audit.recorded_last():  # write events last, as signing does, to avoid deadlocks
         for public_id in sorted(revoked, key=family.index):
-            audit.record(action="api_key.revoked", actor=actor, subject=public_id, data={})
+            audit.record(action="api_key.revoked", actor=actor, subject=public_id, data={"owner": owner})
         for public_id in ended:
             end_sessions_of_token(public_id)
         endpoints_disable(WebhookEndpoint.objects.filter(token__in=ended), actor=actor)

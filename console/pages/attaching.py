@@ -94,7 +94,7 @@ def _page(policies: ReadOnlyAdmin, request: HttpRequest, holder: _Holder) -> Htt
         return page(**search(request, policies, others))
     chosen = None if request.GET["policy"] == _NO_POLICY else row_or_404(Policy.objects.all(), request.GET["policy"])
     before, after = (content_of(policy) if policy else None for policy in (holder.present, chosen))
-    shown.bind(request, before, after, holder.has_received_rules, context["waiting"])
+    shown.bind(request, [before, after, holder.has_received_rules, context["waiting"]])
     form = _WaiverForm(request.POST if request.method == "POST" else None, waiver_sentence(chosen, holder.keys))
     if form.is_valid():
         policy_id, confirmed = chosen.pk if chosen else None, form.cleaned_data.get("waiver", False)

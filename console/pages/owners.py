@@ -12,6 +12,7 @@ from audit import services as audit
 from audit.services.people import PROPOSE
 from console.pages.decisions import decision_url
 from console.pages.policy_pages import page_url, render
+from console.toolkit.forms import shown
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.forms.terms import OwnerForm
 from console.toolkit.lists.admins import ReadOnlyAdmin
@@ -27,6 +28,7 @@ def change_owner(keys: ReadOnlyAdmin, request: HttpRequest, key_id: UUID) -> Htt
     if not request.user.has_perm(PROPOSE):
         raise PermissionDenied
     share = share_standing_for(get_object_or_404(KeyShare.objects.defer("sealed_share"), pk=key_id))
+    shown.bind(request, share.user_id)
     form = OwnerForm(request.POST if request.method == "POST" else None)
     if form.is_valid():
         kind, subject, arguments = OwnerOfKey.name, str(share.id), {"user_id": str(form.cleaned_data["user_id"])}

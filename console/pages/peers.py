@@ -23,6 +23,7 @@ from console.pages.decisions import decision_url, links
 from console.pages.ledger import Action
 from console.pages.remaining import company_url, list_of
 from console.summaries.cards import large_digits
+from console.toolkit.forms import shown
 from console.toolkit.forms.cards import CardForms, CardsRefused
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.lists.admins import ReadOnlyAdmin
@@ -142,6 +143,7 @@ class PeerAdmin(ReadOnlyAdmin):
             raise PermissionDenied
         if peer is None:
             raise Http404
+        shown.bind(request, [peer.card, peer.suspended_at] if isinstance(peer, Peer) else peer.card)
         if request.method != "POST":
             if isinstance(peer, Peer):
                 return TemplateResponse(request, "console/peer.html", self._context(request, peer))

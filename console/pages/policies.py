@@ -101,7 +101,7 @@ class PolicyAdmin(ReadOnlyAdmin):
             raise PermissionDenied
         policy = row_or_404(self.get_queryset(request), object_id)
         holders = _holders(policy)
-        shown.bind(request, content_of(policy), schedule_of(policy), bool(holders["keys"] or holders["users"]))
+        shown.bind(request, [content_of(policy), schedule_of(policy), bool(holders["keys"] or holders["users"])])
         if request.method == "POST":
             return _change(request, policy) or HttpResponseRedirect(request.path)
         rules = {rule.name: rule for rule in policy.rules.all()}

@@ -12,6 +12,7 @@ from django.utils.text import capfirst, get_text_list
 from audit.services.people import PROPOSE
 from console.pages.decisions import decision_url
 from console.summaries.cards import large_digits
+from console.toolkit.forms import shown
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.wording.labels import counted
 from keys.models import Stop
@@ -27,6 +28,8 @@ _ANSWERS = {"yes": True, "no": False}
 def renewal_page(request: HttpRequest) -> HttpResponse:
     """Show the renewal's next step, and take it."""
     may_propose = request.user.has_perm(PROPOSE)
+    renewal = progress()
+    shown.bind(request, [renewal.state, renewal.card])
     if request.method == "POST":
         if not may_propose:
             raise PermissionDenied
@@ -35,7 +38,6 @@ def renewal_page(request: HttpRequest) -> HttpResponse:
         except ApiError as error:
             messages.error(request, f"{capfirst(error.message)}.")
             return HttpResponseRedirect(request.path)
-    renewal = progress()
     context = {
         "title": "Renew this vertex's identity",
         "renewal": renewal,

@@ -21,6 +21,7 @@ from audit.services.people import PROPOSE
 from console.pages import key_page, requests
 from console.pages.owners import change_owner
 from console.pages.reshare_approvals import approve_in_advance
+from console.toolkit.forms import shown
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.lists.admins import GrowingAdmin, rows_of_attempt
 from console.toolkit.wording.labels import badge, short
@@ -108,6 +109,8 @@ class KeyShareAdmin(GrowingAdmin):
         if share is None:
             raise Http404
         share = key_page.shown_share(share)
+        typed = PartyName.objects.filter(party__in=list(map(bytes.fromhex, share.parties))).order_by("party")
+        shown.bind(request, [share.received_policies, list(typed.values_list("name", flat=True))])
         if request.method == "POST":
             change = {"attach": self._attach_received, "names": self._name_parties}.get(request.POST.get("change", ""))
             if change is None or not request.user.has_perm(PROPOSE):

@@ -7,6 +7,7 @@ from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.response import TemplateResponse
 
+from audit.names import names_of
 from audit.services.people import PROPOSE
 from console.pages.decisions import decision_url
 from console.pages.policy_pages import waiting_url
@@ -41,6 +42,7 @@ class StopAdmin(ReadOnlyAdmin):
             "opts": self.opts,
             "media": self.media,
             "stopped": stop,
+            "names": names_of([stop.stopped_by] if stop else []),
             "waiting": waiting_url(stopping.StartDecision.name, stopping.SUBJECT),
             "lost_periods": lost_periods.recent(),
             "may_stop": request.user.has_perm(PROPOSE),

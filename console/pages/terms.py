@@ -8,8 +8,8 @@ from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 
 from audit.services.agreement import AnswerEffect
-from audit.services.decisions import FactsChanged
 from console.pages.decisions import DecisionPage
+from console.toolkit.forms import shown
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.forms.terms import CallersChoiceForm, TermsForm
 from console.toolkit.wording.labels import Text
@@ -46,9 +46,11 @@ class TermsPage(DecisionPage):
         super().__init__(request, kind=kind, subject=subject)
         is_asked = self.question is not None or self.proposal is not None
         self.terms = terms_of(subject) if is_asked and self.may_decide else None
+        if self.terms is not None and "terms" in request.GET:
+            shown.bind(request, self.terms)
         self.terms_form = self._terms_form() if self.terms is not None and "terms" in request.GET else None
         approval = request.POST if request.POST.get("decision") == "confirm" else None
-        self.callers_form = CallersChoiceForm(approval) if self._must_choose_callers else None
+        self.callers_form = CallersChoiceForm(approval, self._callers) if self._must_choose_callers else None
 
     def _terms_form(self) -> TermsForm:
         state = read(Plan.objects.get(id=UUID(self.subject)))
@@ -69,6 +71,11 @@ class TermsPage(DecisionPage):
             former=former,
             passed_rules=PassedRules(state).of_all_keys(),
         )
+
+    @property
+    def _callers(self) -> list[str]:
+        """The peers that the page shows as callers, with at least one key."""
+        return list(self.question.statement["terms"]["callers"]) if self.question is not None else []
 
     @property
     def _must_choose_callers(self) -> bool:
@@ -96,11 +103,9 @@ class TermsPage(DecisionPage):
     def _decided(self) -> str:
         if self.callers_form is None or not self.callers_form.is_bound:
             return super()._decided()
-        terms_set(subject=self.subject, actor=actor_of(self.request), seen=self.answer().statement_hash, callers=[])
-        try:
-            return super()._decided()
-        except FactsChanged:  # the page has shown callers for some of the keys
-            return "Your choice was saved, but nothing is approved yet. Review its effect, and approve again."
+        if not self._callers:  # for other keys, "no peer" would take away callers that the page has shown
+            terms_set(subject=self.subject, actor=actor_of(self.request), seen=self.answer().statement_hash, callers=[])
+        return super()._decided()
 
     def handle_post(self) -> HttpResponse | None:
         if self.callers_form is not None and self.callers_form.wants_peers():

@@ -9,12 +9,13 @@ from uuid import UUID
 
 from django.conf import settings
 from django.utils.html import format_html, format_html_join
+from vertex_input.repeated_rules import RepeatedRules
 
 from audit.names import uuids_in
 from audit.risks import Risk, caution
-from console.summaries.quorum_risks import NO_RULES, UNUSUAL, move_warnings, warning_of
+from console.summaries.quorum_risks import NO_RULES, UNUSUAL, move_warnings, taken_policies, warning_of
 from console.summaries.words import may_fold, policies_text
-from console.toolkit.wording.day_totals import lists_every_limit, totals_of_move
+from console.toolkit.wording.day_totals import RuledKey, lists_every_limit, totals_of_move
 from console.toolkit.wording.labels import Change, Fact, Text, bold, counted, joined, quoted, whole
 from console.toolkit.wording.parties import (
     QUORUM,
@@ -26,9 +27,11 @@ from console.toolkit.wording.parties import (
 )
 from console.toolkit.wording.summaries import Case, Summary
 from console.toolkit.wording.vertices import Vertices, known_digits
+from peers.models import Plan
+from peers.plans.content import parse
 from reshare.models import Move, MovedKey
 from reshare.orders.kept_backups import waiting_decision
-from reshare.orders.move_decision import CHANGED_KEYS
+from reshare.orders.move_decision import CHANGED_KEYS, quorums_text
 from reshare.quorum_risks import Holder, Quorum, Standing, assess
 from reshare.services.move_keys import UNSIGNED
 
@@ -132,15 +135,38 @@ def _rows(case: Case, changes: Iterable[_Change], vertices: Vertices) -> Iterato
         only = absent[0] if len(absent) == 1 else None  # with several, the line doesn't show which one it means
         return [only if name == UNSIGNED else vertices.name_of(name) for name in names]
 
-    for change in changes:
+    for change, line in zip(changes, case.statement["quorums"], strict=True):
         thresholds = change.old_threshold, change.new_threshold
         _, old, new = compared_quorums(holders(change.old), holders(change.new), thresholds)
         yield Change(f"{QUORUM}, for {counted(change.keys, 'key')}", old, new)
         day = (Counter(change.old) | Counter(change.new)).total(), min(change.old_threshold, change.new_threshold)
         before, afterwards = (len(change.old), change.old_threshold), (len(change.new), change.new_threshold)
         yield from totals_of_move(
-            case.statement["policies"], keys=change.keys, before=before, that_day=day, afterwards=afterwards
+            case.statement["policies"], keys=ruled_keys(case, line), before=before, that_day=day, afterwards=afterwards
         )
+
+
+def ruled_keys(case: Case, line: str = "") -> list[RuledKey]:
+    """Return a move's keys with their own and received policies, or only those of one line of its `quorums`.
+
+    The statement has the hash of these facts, and its terms say what a joining vertex attaches.
+    """
+    rows = list(MovedKey.objects.filter(move=UUID(case.subject)).values_list("facts", "refused", "share__scheme"))
+    covered = [row for row in rows if not row[1]]
+    texts = Plan.objects.filter(id=UUID(case.subject)).values_list("text", flat=True)
+    schemes = {key.public_key: key.scheme for text in texts for key in parse(text).keys}  # a joiner has no share yet
+    terms = case.statement.get("terms", {})
+    chosen = [terms.get("policy"), terms.get("default_policy")]
+    # A large rule is written out only in the first key that has it, which may be left out.
+    rules = RepeatedRules(policy for facts, *_ in rows for policy in facts["received_policies"])
+    keys = []
+    for facts, _, scheme in covered if len(covered) == case.statement["keys"] else rows:
+        if not line or line.partition(" × ")[2] == quorums_text(facts):
+            received = taken_policies({"terms": terms, "policies": list(map(rules.whole, facts["received_policies"]))})
+            keys.append(
+                RuledKey(scheme or schemes.get(facts["public_key"], ""), [*facts["policies"], *received, *chosen])
+            )
+    return keys
 
 
 def _facts(case: Case, vertices: Vertices) -> Iterator[Fact]:

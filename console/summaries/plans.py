@@ -12,7 +12,7 @@ from vertex_input.repeated_rules import RepeatedRules
 
 from audit.names import uuids_in
 from console.summaries.losses import loss_changes
-from console.summaries.moves import changed_ids, key_list, left_out_advice
+from console.summaries.moves import changed_ids, key_list, left_out_advice, ruled_keys
 from console.summaries.quorum_risks import (
     NO_RULES,
     OTHER_SIZE,
@@ -110,7 +110,7 @@ def planned_move_summary(case: Case) -> Summary:
         advice=left_out_advice(case.subject) if case.is_open else (),
         asked_by="" if paused else plan["asked_by"],
         until=None if paused else datetime.fromisoformat(plan["until"]),
-        changes=_changes(statement),
+        changes=_changes(case),
         unchanged=_unchanged(statement),
     )
 
@@ -125,8 +125,8 @@ def _final(plan: Statement) -> str:
     return f"{by_role[plan['role']]}, which can't be undone."
 
 
-def _changes(statement: Statement) -> Iterator[Change]:
-    plan = statement["plan"]
+def _changes(case: Case) -> Iterator[Change]:
+    statement, plan = case.statement, case.statement["plan"]
     old, new = (known([*plan["staying"], *plan[side]]) for side in ("leaving", "joining"))
     yield compared_quorums(old, new, (plan["old_threshold"], plan["new_threshold"]))
     if plan["role"] == "stays":
@@ -138,7 +138,7 @@ def _changes(statement: Statement) -> Iterator[Change]:
     if day := plan.get("outlook", {}).get("day"):
         yield from totals_of_move(
             _applying(statement),
-            keys=len(plan["keys"]),
+            keys=ruled_keys(case),
             before=(len(plan["staying"]) + len(plan["leaving"]), plan["old_threshold"]),
             that_day=(day["holders"], day["threshold"]),
             afterwards=(len(plan["staying"]) + len(plan["joining"]), plan["new_threshold"]),

@@ -172,7 +172,7 @@ def statement_of(move: Move, keys: list[MovedKey]) -> dict[str, Any]:
     rules = RepeatedRules(policy for key in keys for policy in _policies(key.facts))
     unusual[NEVER_SIGN] = _never_signing(facts, rules)
     policies = {_encode(rules.brief(policy)): policy for key in facts for policy in _policies(key)}
-    quorums = Counter(f"{_quorum(key['old'])} → {_quorum(key['new'])}" for key in facts)
+    quorums = Counter(map(quorums_text, facts))
     kits = [line for key in facts for line in kit_lines(key)]
     return {
         **{name: _names(found) for name, found in unusual.items() if found},
@@ -220,6 +220,11 @@ def _size(quorum: Mapping[str, Any]) -> tuple[int, int]:
 def _vertices(quorum: Mapping[str, Any]) -> list[str]:
     """Return a quorum's vertices. Through one vertex, the `joining` ones have no parties before the decision."""
     return sorted([*quorum["parties"].values(), *quorum.get("joining", ())])
+
+
+def quorums_text(facts: Mapping[str, Any]) -> str:
+    """Return a key's change as a statement's `quorums` has it."""
+    return f"{_quorum(facts['old'])} → {_quorum(facts['new'])}"
 
 
 def _quorum(quorum: Mapping[str, Any]) -> str:

@@ -5,6 +5,7 @@ from uuid import UUID
 
 from audit.models import Deletion
 from audit.services import deletion_open, deletion_ready
+from mpc.identity import encode_keygen_id
 
 RID = "aa" * 32
 PARTIES = tuple(bytes([number]) * 32 for number in range(1, 7))
@@ -12,7 +13,7 @@ KEY_ID = UUID("7d0c7a3c-53b9-4b53-b3f6-6a1c4c1b9d01")
 
 
 def keygen_id_of(party: bytes) -> str:
-    return f"vtx1{party.hex()}"
+    return encode_keygen_id(party)
 
 
 def statement(**changes: Any) -> dict[str, Any]:

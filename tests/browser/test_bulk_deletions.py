@@ -138,6 +138,7 @@ def test_one_form_per_operator_confirms_all_keys_while_staff_come_and_go(browser
     eve.decide("Withdrawn ticket CHG-1999", "Proposed: another operator")
     url = eve.page.url
     approver.act("/console/keys/operator/?q=eve", "disable")
+    approver.page.click("button[name=confirmed]")
     run(a, "ensure_operators", text=json.dumps(staff))
     eve.page.reload()
     expect(eve.page.locator("#login-form")).to_be_visible()

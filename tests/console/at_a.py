@@ -44,8 +44,8 @@ def filled(answer: Any) -> dict[str, list[str]]:
     html, values = answer.content.decode(), dict[str, list[str]]()
     for tag in re.findall(r"<input [^>]*>", html):
         given = dict(re.findall(r'([\w-]+)(?:="([^"]*)")?', tag))
-        if given["type"] not in ("checkbox", "radio") or "checked" in given:
-            value = given.get("value", "on" if given["type"] == "checkbox" else "")
+        if given.get("type") not in ("checkbox", "radio") or "checked" in given:
+            value = given.get("value", "on" if given.get("type") == "checkbox" else "")
             values.setdefault(given.get("name", ""), []).extend([unescape(value)] if value else [])
     for name, options in re.findall(r'<select name="(\w+)"(.*?)</select>', html, re.DOTALL):
         values[name] = re.findall(r'value="([^"]+)" selected', options)

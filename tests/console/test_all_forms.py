@@ -12,7 +12,7 @@ from django.urls import resolve
 from django.utils import timezone
 
 from audit.models import Decision, Event
-from keys.models import ApiKey, ApiUser, KeyShare, Message, Policy, Rule
+from keys.models import ApiKey, ApiUser, KeyShare, Message, Policy, Renewal, Rule
 from keys.names import party_name
 from keys.safeguards import stopping
 from mpc.identity import encode_keygen_id
@@ -21,6 +21,7 @@ from tests.audit.console import PASSWORD
 from tests.console import cases
 from tests.console.at_a import filled, operator
 from tests.console.test_menu import crawl, fill
+from tests.peers.made import new_keys
 from tests.peers.plans.scene import scene
 
 __all__ = ["operator", "scene"]
@@ -37,7 +38,14 @@ UNBOUND = {
         *("parts/rule_fields", "parts/transfers_form"),
     ),
     "it adds signed files": ("reshare", "receipts", "drills"),
-    "it names a row that never changes": ("rule", "policy_add_rule", "custodian", "parts/standing", "confirm_action"),
+    "it names a row that never changes": (
+        "rule",
+        "policy_add_rule",
+        "custodian",
+        "parts/standing",
+        "parts/relay_revoked",
+        "confirm_action",
+    ),
     "nothing may delay a brake, and a request never changes": ("request_progress", "session"),
     "its approval is bound to the facts": ("parts/backup", "apiuser"),
 }
@@ -102,6 +110,9 @@ def messages_after(client, url, fields):
 def forms(operator, scene):
     """The submissions on each kind of page."""
     fill(scene)
+    session = operator.session
+    session["vertex_began"] = timezone.now().isoformat()  # the account's forms need a recent sign-in
+    session.save()
     stranger = scene.key("ab?", name="With a stranger").share
     unused = cases.policy("Unused")
     more = [
@@ -121,6 +132,7 @@ def change_everything(scene):
     """Change a fact of each page, as other operators might."""
     scene.key(name="Added meanwhile")
     stopping.stop(actor="operator:approver", reason="first")
+    Renewal.objects.create(card=new_keys().card("a"), asked_by="admin", prepared_at=timezone.now())
     Policy.objects.update(refresh_every_days=77)
     Peer.objects.update(suspended_at=timezone.now(), suspended_by="admin")
     Plan.objects.update(terms={"take_rules": False})

@@ -24,7 +24,9 @@ READS = {
     **{kind: {"keys_keyshare": "a share's quorum is fixed"} for kind in ("reshare", "delete")},
     **dict.fromkeys(("supersede", "carry", "agree", "discard", "waive", "override"), _ATTEMPT | _MOVE),
     "deletion": _ATTEMPT | _MOVE | {"audit_deletion": "who has asked", "keys_receipt": "who was in the room is fixed"},
-    "move": _MOVE | {"reshare_movedkey": "the statement has the hash of their facts"},
+    "move": _MOVE
+    | {"reshare_movedkey": "the statement has the hash of their facts"}
+    | dict.fromkeys(("keys_keyshare", "peers_plan"), "a key's scheme is fixed"),
     "backups_destroyed": {"audit_decision": "its deadline"},
     "bulk_deletion": dict.fromkeys(("reshare_bulkdeletionitem", "audit_deletion", "reshare_reshare"), "its deadline"),
     "call": {"keys_keyshare": "a share's scheme and address are fixed"},

@@ -7,7 +7,7 @@ from decimal import Decimal
 
 import pytest
 
-from console.toolkit.wording.day_totals import totals_of_move
+from console.toolkit.wording.day_totals import RuledKey, totals_of_move
 from keys.policies.builtin import KINDS
 from tests.console.at_a import decision_page, operator
 from tests.console.pages import in_sight
@@ -50,19 +50,19 @@ def random_rule(draw, name):
     return draw.choice([ethereum(6, chains, name), transfers(limits, name), transfers(limits, name, "policy")])
 
 
-def test_totals_are_exact_for_one_rule_and_never_too_low_for_several():
+def test_totals_are_what_the_holders_can_pay():
     for seed in range(40):
         draw = random.Random(seed)
         rules = [random_rule(draw, f"rule {number}") for number in range(draw.randint(1, 3))]
         of_keys = rules + draw.choices(rules, k=draw.randint(0, 3))
         quorums = {when: (draw.randint(3, 5), draw.randint(2, 3)) for when in ("before", "afterwards", "that_day")}
-        shown = Counter()
-        for row in totals_of_move([{"rules": [given]} for given in rules], keys=len(of_keys), **quorums):
+        shown, keys = Counter(), [RuledKey("ecdsa", [{"rules": [given]}]) for given in of_keys]
+        for row in totals_of_move([{"rules": [given]} for given in rules], keys=keys, **quorums):
             figures = [Decimal(found) for found in re.findall(r"([\d.]+) ETH", f"{row.before} {row.after}")]
             shown.update(before=figures[0], afterwards=figures[1], that_day=figures[-1])
         for when, quorum in quorums.items():
             paid = payable(of_keys, *quorum)
-            assert shown[when] == paid if len(rules) == 1 else shown[when] >= paid, (seed, when)
+            assert shown[when] == paid, (seed, when)
 
 
 SIX = {1: 1, 10: 2, 56: 3, 100: 4, 137: 5, 8453: 900_000}
@@ -91,3 +91,11 @@ def test_rules_are_folded_only_if_every_limit_has_a_row(scene, operator, role, l
     plan = scene.waiting("move", role, policy=policy, passed_on=[{"name": "p", "rules": [given]}])
     text = in_sight(operator.get(decision_page(plan)))
     assert ("Rule daily" in text, "1 more daily limit" in text) == (is_cut, is_cut)
+
+
+@pytest.mark.long
+def test_each_key_adds_only_its_own_limit_and_only_if_it_can_pay(scene, operator):
+    limited = policy_of(rule("transfers", "daily", **transfers({1: 10})["parameters"]))
+    keys = [scene.key(policy=limited), scene.key(), scene.key(policy=limited, scheme="ed25519")]
+    text = in_sight(operator.get(decision_page(scene.asked(scene.content("move", "abc", "abd", keys)))))
+    assert "on Ethereum (chain 1) 15 ETH 15 ETH, but 20 ETH" in text

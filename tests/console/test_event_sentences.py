@@ -26,7 +26,10 @@ __all__ = ["isolated"]
 WITHOUT_NAME = {
     "address.named",
     "address.removed",
+    "api_key.created",
     "api_key.revoked",
+    "operator_token.created",
+    "user.created",
     "decision.passkey_refused",
     "decision.password_refused",
     "decision.proposed",

@@ -218,10 +218,9 @@ def test_keys_without_rules_come_first_and_have_no_callers(
     assert f"{CLOSED}: 1 of 2 keys." in text
     assert "signatures b and c, but only with 1 of 2 keys" in text
     assert text.index("Keys without rules 1: wallet 2") < text.index(RULE)
-    # "No peer" also closes the other key, which the page has not shown.
-    assert "nothing is approved yet" in confirm(operator, plan, may_ask="nobody")
-    assert "signatures none" in unfolded(operator, plan)
-    assert "is approved" in confirm(operator, plan)
+    assert "The other keys keep the callers shown above" in text
+    assert "is approved" in confirm(operator, plan, may_ask="nobody")
+    assert Decision.objects.get(state="taken").statement["terms"]["callers"] == ["b", "c"]
 
 
 @pytest.mark.parametrize("others", [[], JUDGING])

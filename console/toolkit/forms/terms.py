@@ -225,6 +225,14 @@ class CallersChoiceForm(forms.Form):
         error_messages={"required": "Choose one."},
     )
 
+    def __init__(self, data: Any, callers: Sequence[str] = ()) -> None:
+        """`callers` may ask with some of the keys already, so that the choice is about the other keys."""
+        super().__init__(data)
+        if callers:
+            field: Any = self.fields["may_ask"]
+            nobody = "No peer, for the keys without callers. The other keys keep the callers shown above."
+            field.choices = [("nobody", nobody), *field.choices[1:]]
+
     def wants_peers(self) -> bool:
         """Return whether the operator has submitted the choice that needs the form for the terms."""
         return self.is_valid() and self.cleaned_data["may_ask"] == "peers"
