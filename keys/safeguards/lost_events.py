@@ -89,7 +89,7 @@ HARMLESS = _by_kind(
         "The signers keep their receipts, and the journal holds what this party did because of them.": (
             "receipts.received"
         ),
-        "The journal holds this vertex's declarations, and no permission depends on those of others.": """
+        "The journal holds this vertex's declarations. Those of others come again, and a read-back expires.": """
             holding.declared holding.destroyed holding.disputed""",
         "The journal holds the kit. Without its drills, a kit only counts as less protection.": """
             kit.recorded kit.drilled""",

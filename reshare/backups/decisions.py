@@ -11,11 +11,11 @@ from django.db.models import Exists, OuterRef, QuerySet
 from audit.models import Decision, Holding
 from audit.services import DecisionKind, Question
 from keys import clock
-from keys.models import BackupApproval
+from keys.models import BackupApproval, KeyShare
 from keys.shares.backup_requests import queue_keys
 from reshare.backups.approval import is_configured, valid_approval
 from reshare.backups.passes import APPROVAL, SUBJECT, sweep_task
-from reshare.backups.selectors import own_files, shares_to_back_up
+from reshare.backups.selectors import own_files
 from reshare.ledger.decisions import HoldingDecision
 from reshare.orders.destruction import state_destroyed
 from vertex.celery import enqueue_on_commit
@@ -72,15 +72,19 @@ class DeleteFiles(HoldingDecision):
         "is in a directory which it no longer uses, so destroy those yourself first."
     )
     done = "Ordered. This vertex will delete the files, and tell its peers."
-    condition = "confirm that these files exist nowhere outside the current backup directory, and may be deleted there"
+    condition = (
+        "confirm that these files may be deleted, and that no copy of them exists: neither outside the current backup "
+        "directory, nor in it from an earlier installation"
+    )
     refusal = "this is not an automatic backup of a former share of this vertex, or its deletion is already ordered"
 
     def candidates(self) -> QuerySet[Holding]:
         files = own_files().filter(stated_at=None)
         if not is_configured():
             return files
-        # The vertex would write the backup of a current share again.
-        return files.exclude(Exists(shares_to_back_up().filter(identity=OuterRef("key_id"), gid=OuterRef("gid"))))
+        # The vertex would write the file of a current share again, and that of a missing one may be its last copy.
+        current = KeyShare.objects.filter(state__in=KeyShare.LIVING, exported_at=None)
+        return files.exclude(Exists(current.filter(identity=OuterRef("key_id"), gid=OuterRef("gid"))))
 
     def condition_for(self, rows: list[Holding]) -> str:
         if settings.VERTEX_BACKUP_DIRECTORY:

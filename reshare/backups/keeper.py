@@ -34,7 +34,7 @@ from keys.shares.holdings import Generation, Source, store_declaration
 from keys.shares.storage import ShareUnusable
 from keystore import keystore
 from reshare.backups.directory import BackupDirectory
-from reshare.backups.replacement import reason_to_delete
+from reshare.backups.replacement import reason_to_delete, statements_to_repeat, successors_of
 from reshare.backups.selectors import file_name, own_files, shares_to_back_up
 
 JOURNAL = "backup-file/"  # then the party and `gid`
@@ -113,7 +113,8 @@ class Keeper:
 
     def keep(self, key_ids: Collection[UUID], *, replaced: Collection[UUID] = ()) -> None:
         """Bring these keys' files up to date. The keys in `replaced` are proven to have later backups elsewhere."""
-        identities = PartyIdentity.objects.in_bulk(key_ids)
+        key_ids = {*key_ids, *successors_of(key_ids)}  # their files replace those of the parties that have left
+        identities, repeated = PartyIdentity.objects.in_bulk(key_ids), statements_to_repeat(key_ids)
         shares = {
             (share.identity_id, bytes(share.gid or b"")): share
             for share in shares_to_back_up().filter(identity__in=key_ids)
@@ -126,7 +127,7 @@ class Keeper:
                 files[key_id, gid] = _File(share.identity, generation_of(share))
         for place, file in files.items():
             with self._errors_noted(file):
-                self._check(file)
+                self._check(file, again=place in repeated)
                 if place in shares and file.state != FileState.READABLE and not file.is_ordered:
                     self._write(file, shares[place])
         readable = {gid for (_, gid), file in files.items() if file.state == FileState.READABLE}
@@ -153,7 +154,7 @@ class Keeper:
             with suppress(ShareUnusable):
                 self._withdraw(file)
 
-    def _check(self, file: _File) -> None:
+    def _check(self, file: _File, *, again: bool = False) -> None:
         """Read a file back, and declare whether the key can rely on it."""
         directory, record = self.directory, file.record
         if file.state is None or file.is_ordered:
@@ -165,7 +166,7 @@ class Keeper:
         if not is_here or (digest is None and file.state != FileState.PENDING):
             file.save(replace(record, has_strays=True))
         if is_here and digest == record.digest and record.backup_key == settings.VERTEX_BACKUP_PUBLIC_KEY:
-            self._declare(file, FileState.READABLE)
+            self._declare(file, FileState.READABLE, again=again)
         else:
             self._withdraw(file)
 

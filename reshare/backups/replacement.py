@@ -3,24 +3,32 @@
 1. A later generation has its threshold of files, each read back and signed for by its holder's vertex.
 2. The file's generation never had that many, and this holder has its new file or has left the key.
 
-Both need evidence, so a lost letter only keeps a file longer. For the second, a holder counts as having a backup until
-its DELETED receipt has arrived. That carries its declarations, which are made before any write.
+Both need evidence, so a lost letter only keeps a file longer. For the first, a read-back counts for three days, because
+the news that the file has since vanished may be lost. So holders repeat it daily while an old file is listed. For the
+second, a holder counts as having a backup until its DELETED receipt has arrived. That carries its declarations, which
+are made before any write.
 """
 
 from collections.abc import Collection, Iterable
 from contextlib import suppress
+from datetime import timedelta
 from typing import NamedTuple
 from uuid import UUID
 
+from django.db.models import Exists, OuterRef
+
 from audit import declarations
 from audit.declarations import FileState
+from audit.holdings import standing
 from audit.models import Holding
+from keys import clock
 from keys.models import KeyShare
 from keys.shares.file_statements import vouching_holder
+from reshare.backups.selectors import own_files
 from reshare.models import Reshare
 
-# A file that was deleted as replaced stands for the files of a still later generation.
-_VOUCHED = (FileState.READABLE, FileState.REPLACED)
+_FRESH_FOR = timedelta(days=3)
+_REPEATED_AFTER = timedelta(hours=12)  # so at every daily read-back
 
 
 class _Later(NamedTuple):
@@ -40,7 +48,7 @@ def reason_to_delete(key_id: UUID, gid: bytes, generation: int, readable: Collec
         return None
     rows = list(Holding.objects.filter(gid__in=[gid, *(share.gid for share in later.shares)]).defer("declaration"))
     for share in later.shares:
-        if len(_vouched_files(rows, bytes(share.gid or b""), share.parties)) >= (share.threshold or 1):
+        if _threshold_of_files(rows, bytes(share.gid or b""), share.parties, share.threshold or 1):
             return FileState.REPLACED
     has_new_file = any(bytes(share.gid or b"") in readable for share in later.shares)
     if (has_new_file or later.has_left) and _never_had_threshold(key_id, gid, rows):
@@ -67,16 +75,40 @@ def departure_of(key_id: UUID) -> Reshare | None:
     return next((row for row in rows if bytes(row.identity.public).hex() not in row.new_parties), None)
 
 
-def _vouched_files(rows: Iterable[Holding], gid: bytes, parties: Collection[str]) -> list[Holding]:
-    """Return the files of a generation that count towards its threshold. Each `Key` may have a row about a file."""
+def successors_of(key_ids: Collection[UUID]) -> set[UUID]:
+    """Return the `Key`s as which this vertex has gone on after the parties of these have left."""
+    complete = Reshare.objects.filter(identity__in=key_ids, new_share=None).exclude(completed_at=None)
+    return set(KeyShare.objects.filter(gid__in=complete.values("new_gid")).values_list("identity", flat=True))
+
+
+def statements_to_repeat(key_ids: Collection[UUID]) -> set[tuple[UUID, bytes]]:
+    """Return the own files, by key and `gid`, for whose read-back the deletion of an old file may wait."""
+    old = standing().filter(key_id=OuterRef("key_id"), kind=Holding.Kind.AUTOMATIC, is_old=True)
+    files = own_files().filter(Exists(old), key_id__in=key_ids, is_old=False, file_state=FileState.READABLE)
+    aged = files.filter(serial__lt=_serial_before(_REPEATED_AFTER))
+    return {(key_id, bytes(gid)) for key_id, gid in aged.values_list("key_id", "gid")}
+
+
+def _serial_before(age: timedelta) -> int:
+    return int((clock.now() - age).timestamp() * 1_000)
+
+
+def _counts(state: str, serial: int, earliest: int) -> bool:
+    # A file that was deleted as replaced stands for the files of a still later generation.
+    return state == FileState.REPLACED or (state == FileState.READABLE and serial >= earliest)
+
+
+def _threshold_of_files(rows: Iterable[Holding], gid: bytes, parties: Collection[str], threshold: int) -> list[Holding]:
+    """Return the files that count for a generation, or none if they are too few. Each `Key` may have a row for one."""
     files = [row for row in rows if (bytes(row.gid), row.kind) == (gid, Holding.Kind.AUTOMATIC)]
     doubted = {bytes(row.party) for row in files if row.is_written_off or row.stated_at or row.dispute}
     newest = {bytes(row.party): row for row in sorted(files, key=lambda row: row.serial)}
-    return [
-        row
-        for party, row in newest.items()
-        if row.file_state in _VOUCHED and party not in doubted and party.hex() in parties
-    ]
+    trusted = [row for party, row in newest.items() if party not in doubted and party.hex() in parties]
+    if len(trusted) < threshold:
+        return []
+    earliest = _serial_before(_FRESH_FOR)
+    counted = [row for row in trusted if _counts(row.file_state, row.serial, earliest)]
+    return counted if len(counted) >= threshold else []
 
 
 def _never_had_threshold(key_id: UUID, gid: bytes, rows: Collection[Holding]) -> bool:
@@ -93,7 +125,8 @@ def _never_had_threshold(key_id: UUID, gid: bytes, rows: Collection[Holding]) ->
 def _may_have_counted(row: Holding) -> bool:
     if row.kind == Holding.Kind.AUTOMATIC:
         return row.file_state != FileState.UNWRITTEN
-    return row.kind == Holding.Kind.BACKUP and row.ended_at is None
+    # Whoever has read a backup can declare its destruction, so that must not end another holder's file.
+    return row.kind == Holding.Kind.BACKUP
 
 
 def backups_for_leavers(complete: Reshare, with_files: Iterable[bytes]) -> list[bytes]:
@@ -104,20 +137,24 @@ def backups_for_leavers(complete: Reshare, with_files: Iterable[bytes]) -> list[
     if all(party.hex() in complete.new_parties for party in with_files):
         return []
     gid = bytes(complete.new_gid or b"")
-    files = _vouched_files(Holding.objects.filter(gid=gid, kind=Holding.Kind.AUTOMATIC), gid, complete.new_parties)
-    return [bytes(row.declaration or b"") for row in files] if len(files) >= complete.new_threshold else []
+    rows = Holding.objects.filter(gid=gid, kind=Holding.Kind.AUTOMATIC)
+    files = _threshold_of_files(rows, gid, complete.new_parties, complete.new_threshold)
+    return [bytes(row.declaration or b"") for row in files]
 
 
 def proves_replacement(key_id: UUID, encoded: Iterable[bytes]) -> bool:
-    """Return whether `backups_for_leavers` are valid for a `Key` that this vertex has left."""
-    if (departure := departure_of(key_id)) is None:
+    """Return whether `backups_for_leavers` are valid for a `Key` that this vertex has left.
+
+    A vertex that goes on as another party takes none, because its ledger may know that these files have vanished.
+    """
+    if (departure := departure_of(key_id)) is None or successors_of([key_id]):
         return False
-    parties = set()
+    parties, earliest = set(), _serial_before(_FRESH_FOR)
     for each in encoded:
         with suppress(declarations.BadDeclaration):
             declared = declarations.parse(each)
             is_new = declared.gid == bytes(departure.new_gid or b"") and declared.party.hex() in departure.new_parties
-            is_vouched = declared.file is not None and declared.file.state in _VOUCHED
+            is_vouched = declared.file is not None and _counts(declared.file.state, declared.serial, earliest)
             if is_new and is_vouched and vouching_holder(key_id, declared) is not None:
                 parties.add(declared.party)
     return len(parties) >= departure.new_threshold

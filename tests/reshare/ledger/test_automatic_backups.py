@@ -2,6 +2,7 @@
 
 import errno
 import shutil
+from datetime import timedelta
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -12,6 +13,8 @@ from audit import declarations
 from audit.declarations import Declaration, FileState, FileStatement
 from audit.holdings import old_quorums, totals
 from audit.models import Decision, Holding
+from keys import clock
+from keys.models import KeyShare
 from keys.receipts.signers import signature_of
 from keys.safeguards.stopping import stop
 from keys.shares import file_statements
@@ -19,6 +22,7 @@ from mpc.identity import Identity
 from peers.schedule.status import obstacle_of
 from reshare.backups import directory, keeper, news, passes
 from reshare.backups.approval import UNAPPROVED, backup_fault
+from reshare.backups.replacement import proves_replacement
 from reshare.ledger.selectors import ledgers_of
 from reshare.services.proof_scopes import scope_of
 from reshare.services.write_proof import proof_of, report_about
@@ -211,6 +215,54 @@ def test_reader_of_an_old_file_can_neither_claim_a_new_one_nor_end_one(backups, 
             news.take([declarations.issue(Identity(content.identity), signed)])
     backups.sweep("a")
     assert (backups.files("a"), usable(sites, "a")) == ({"a": [1, 2]}, 1)
+
+
+def days_pass(monkeypatch, days):
+    now = clock.now
+    monkeypatch.setattr(clock, "now", lambda: now() + timedelta(days=days))
+
+
+@pytest.mark.parametrize(("is_there", "left"), [(True, [2]), (False, [1, 2])])
+def test_old_read_back_counts_only_if_its_holder_repeats_it(backups, sites, full, monkeypatch, is_there, left):
+    backups.enable("abc")
+    full.update("ac")
+    refresh(backups)
+    days_pass(monkeypatch, 4)
+    sites.down = set() if is_there else {"b"}
+    full.remove("a")
+    sites.become("a")
+    passes.redis_commands.send(("DEL", "b:backups:read-back"))
+    backups.settle()
+    assert backups.files("a") == {"a": left}
+
+
+def test_leaver_takes_no_replayed_read_backs(backups, sites, monkeypatch):
+    backups.enable("acd")
+    sites.reshare("abd", confirming="ab")
+    backups.announce()
+    sites.become("a")
+    files = Holding.objects.filter(gid=sites.at("a").share.gid, kind="automatic")
+    signed = [bytes(row.declaration) for row in files]
+    sites.become("c")
+    assert proves_replacement(sites.key_ids["c"], signed)
+    days_pass(monkeypatch, 4)
+    assert not proves_replacement(sites.key_ids["c"], signed)
+
+
+def test_file_stays_although_the_destruction_of_the_backup_that_completes_it_is_declared(backups, sites):
+    sites.back_up("c")
+    backups.enable("a")
+    refresh(backups)
+    sites.state_destroyed("c", sites.holding("c", "c", "backup"))
+    backups.settle()
+    assert backups.files("a") == {"a": [1, 2]}
+
+
+def test_file_of_a_missing_share_cannot_be_ordered_away(backups, sites):
+    backups.enable("a")
+    KeyShare.objects.filter(id=sites.at("a").share.id).update(suspended=KeyShare.MISSING)
+    with pytest.raises(ApiError, match="this is not"):
+        decide("delete_backup_files", sites.holding("a", "a", "automatic").id, "admin", acknowledged=True)
 
 
 def test_unmounted_directory_gets_no_file_and_proves_no_deletion(backups, sites):
