@@ -86,17 +86,15 @@ FULL_DIRECTORIES = (
 )
 
 
-def test_files_follow_a_vertex_that_renews_its_identity(play, private_simulator):
+@pytest.mark.parametrize("names", ["abc", "a"])
+def test_files_follow_a_vertex_that_renews_its_identity(play, private_simulator, names):
     waits = "let_backups_run seconds=70\n"
-    script = (
-        f"""enable_backups at=abc\nrenew at=a\naccept_cards at=bcd\n{waits * 2}approve_renewal at=abc\n{waits * 4}"""
-    )
-    assert play(parse(f"{script}expect_renewal at=a state=done\nend_backup_faults")).violations == {}
+    script = f"enable_backups at={names}\nrenew at=a\naccept_cards at=bcd\n{waits * 2}approve_renewal at=abc\n"
+    assert play(parse(f"{script}{waits * 4}expect_renewal at=a state=done\nend_backup_faults")).violations == {}
     for name in "abc":
         private_simulator.world.enter(name)
-        assert (
-            list(standing().filter(kind="automatic").values_list("is_old", "file_state")) == [(False, "readable")] * 3
-        )
+        files = standing().filter(kind="automatic").values_list("is_old", "file_state")
+        assert list(files) == [(False, "readable")] * len(names)
     assert play.seen["old files left"] == 0
 
 
@@ -108,7 +106,7 @@ def test_deleting_on_the_strength_of_ones_own_new_file_is_found(play, monkeypatc
 
 
 def test_counting_a_file_that_was_not_read_back_is_found(play, monkeypatch):
-    monkeypatch.setattr(replacement, "_VOUCHED", ("pending", "readable"))
+    monkeypatch.setattr(replacement, "_counts", lambda state, *serials: state in ("pending", "readable"))
     assert list(play(parse(FULL_DIRECTORIES)).violations) == [LOST_KEY]
 
 
