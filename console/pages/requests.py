@@ -161,7 +161,8 @@ def _page(
         form = make_form(request.POST if request.method == "POST" else None, Members.read())
     except ApiError as error:
         return page(closed=f"This request can't be made: {error.message}.")
-    shown.bind(request, [share.id for share in shares])
+    if "keys" in context:
+        shown.bind(request, [share.id for share in shares])
     why = "Optional. Operators at every company see this before they approve."
     form.fields["reason"] = Printable(label="Reason", required=False, max_length=MAX_REQUEST_REASON, help_text=why)
     receipt = once.receipt_of(request)

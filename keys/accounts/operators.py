@@ -18,7 +18,7 @@ from audit.models import Decision
 from audit.passkey_proofs import Proof
 from audit.services import DecisionKind, Question
 from audit.services.people import OPERATOR, PROPOSE, check_permission
-from keys.models import ApiKey, ConsoleSession, Operator, Passkey, WebhookEndpoint
+from keys.models import ApiKey, Operator, Passkey, WebhookEndpoint
 from keys.models.people import EMERGENCY
 from keys.notifications.messages.recipients import address_store, valid_address
 from keys.notifications.webhooks.endpoints import endpoints_disable
@@ -110,7 +110,6 @@ def operator_ensure(
             validate_password(entry.password, operator)
             operator.set_password(entry.password)
         changes["password"] = True
-        ConsoleSession.objects.filter(operator_id=operator.pk, operator__isnull=False).delete()
     if entry.account and operator.provider_id != entry.account and (reset_account or not operator.provider_id):
         operator.provider_id = entry.account
         changes["account"] = entry.account
@@ -125,10 +124,17 @@ def operator_ensure(
         operator.groups.set(Group.objects.filter(name__in=entry.groups))
         changes["groups"] = sorted(entry.groups)
     if "password" in changes:
-        tokens_revoke(operator, actor=actor)
+        _end_old_access(operator, actor=actor)
     if changes:
         audit.record(action="operator.ensured", actor=actor, subject=f"operator:{entry.username}", data=changes)
     return bool(changes)
+
+
+@audit.recorded_last()
+def _end_old_access(operator: Operator, *, actor: str, session_key: str = "") -> None:
+    """End what an earlier password has given: all tokens, and all sessions but the one with this stored key."""
+    tokens_revoke(operator, actor=actor)
+    operator.sessions.exclude(session_key=session_key).delete()
 
 
 def tokens_revoke(operator: Operator, *, actor: str) -> None:
@@ -146,8 +152,7 @@ def tokens_revoke(operator: Operator, *, actor: str) -> None:
 def password_changed(operator: Operator, *, session_key: str = "") -> None:
     """Record that an operator has a new password, and end the operator's tokens and sessions but the stored one."""
     name = f"operator:{operator.username}"
-    operator.sessions.exclude(session_key=session_key).delete()
-    tokens_revoke(operator, actor=name)
+    _end_old_access(operator, actor=name, session_key=session_key)
     audit.record(action="operator.password_changed", actor=name, subject=name, data={})
 
 

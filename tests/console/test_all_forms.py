@@ -158,10 +158,10 @@ def test_each_form_acts_once_and_not_after_a_change(operator, scene, forms):
 
     change_everything(scene)
     bound = [(url, fields) for url, fields in acted if fields.get("shown") and "action" not in fields]
-    for url, fields in bound:
-        before = state()
-        assert "out of date" in messages_after(operator, url, fields | {"csrfmiddlewaretoken": "another page"}), url
-        assert state() == before, url
+    before, other_page = state(), {"csrfmiddlewaretoken": "another page"}
+    told = [(url, messages_after(operator, url, fields | other_page)) for url, fields in bound]
+    assert [url for url, text in told if "out of date" not in text] == []
+    assert state() == before
     assert {route_of(url) for url, _ in bound} >= {
         *("keys/stop/", "keys/policy/*/change/", "keys/policy/*/schedule/", "keys/policy/of-key/*/"),
         *("peers/peer/*/change/", "peers/peer/*/replace/"),
