@@ -3,7 +3,6 @@
 import json
 import re
 import secrets
-from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict
 from functools import partial
@@ -82,6 +81,5 @@ def test_room_signer_of_the_manual_signs_through_refreshes(users: Users, listene
             done.set()
         assert signing.result() >= REFRESHES
     errors = [error for vertex in signers for error in vertex.errors]
-    print(signing.result(), "signatures, and these errors:", Counter(error.err_type for error in errors))
     assert {(error.err_code, error.retry_key) for error in errors} == {("shares_changing", "new")}
     assert len(signers[0].errors) == len(signers[1].errors)
