@@ -152,7 +152,7 @@ class OperatorAdmin(ReadOnlyAdmin):
     @admin.action(description="Disable", permissions=["propose"])
     def disable(self, request: HttpRequest, chosen: QuerySet[Operator]) -> HttpResponse | None:
         effect = "Their sessions, tokens and webhooks end immediately. Enabling them again takes two operators."
-        if chosen.filter(pk=request.user.pk).exists():
+        if request.user in chosen:
             effect += " This includes your own account, so you will be signed out."
         if page := confirmation_page(request, chosen, "Disable these operators", effect):
             return page
@@ -348,7 +348,7 @@ class ApiKeyAdmin(ReadOnlyAdmin):
     actions = ["revoke"]
 
     def has_revoke_permission(self, request: HttpRequest) -> bool:
-        own = ApiKey.objects.filter(operator_id=request.user.pk, revoked_at=None)
+        own = ApiKey.objects.filter(operator__username=request.user.get_username(), revoked_at=None)
         return request.user.has_perm("keys.delete_apikey") or own.exists()
 
     @admin.action(description="Revoke", permissions=["revoke"])

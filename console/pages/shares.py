@@ -169,7 +169,7 @@ class KeyShareAdmin(GrowingAdmin):
 
     @display(description="public key")
     def public(self, share: KeyShare) -> SafeString | str:
-        return short(shown) if (shown := public_key_hex(share.scheme, share.public_key)) else "–"
+        return short(public_key) if (public_key := public_key_hex(share.scheme, share.public_key)) else "–"
 
 
 def _printable(name: str) -> str:

@@ -20,7 +20,7 @@ from audit.risks import caution, danger
 from console.pages.payments import load_vocabularies, signature_summary
 from console.summaries.quorum_risks import party_warnings
 from console.summaries.words import key_text, policies_text
-from console.toolkit.wording.day_totals import Policies, totals_of_move
+from console.toolkit.wording.day_totals import RuledKey, totals_of_move
 from console.toolkit.wording.labels import Change, Fact, all_quoted, facts
 from console.toolkit.wording.parties import (
     change_of,
@@ -49,10 +49,10 @@ def _load_quorums(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:
     """Return the quorum of the key of each call whose summary needs it, and an open reshare's present policies."""
     wanted = [case for case in cases if case.statement.get("action") in _ABOUT_THE_QUORUM]
     keys = {case.subject: case.statement.get("key_id", "") for case in wanted}
-    rows = KeyShare.objects.filter(id__in=uuids_in(keys.values())).values_list("id", "threshold", "parties")
+    rows = KeyShare.objects.filter(id__in=uuids_in(keys.values())).values_list("id", "scheme", "threshold", "parties")
     quorums: dict[str, dict[str, Any]] = {
-        str(key): {"threshold": threshold, "parties": keygen_ids(parties)}
-        for key, threshold, parties in rows
+        str(key): {"scheme": scheme, "threshold": threshold, "parties": keygen_ids(parties)}
+        for key, scheme, threshold, parties in rows
         if parties
     }
     if asked := [keys[case.subject] for case in wanted if case.is_open and case.statement["action"] == "reshare"]:
@@ -122,18 +122,18 @@ def _reshare(case: Case) -> Summary:
         "Once a share has been sent, it can't be taken back.",
         warnings,
         [("policies", policies_text(policies))] if policies else [],
-        changes=_reshare_changes(asked, policies or [], names) if old else (),
+        changes=_reshare_changes(asked, RuledKey(loaded["scheme"], policies or []), names) if old else (),
         ids=party_ids([*old, *new], names),
         replaces=["keygen_ids", "new_threshold", "role"],
     )
 
 
-def _reshare_changes(asked: PartyChange, policies: Policies, names: Mapping[str, str]) -> Iterator[Change]:
+def _reshare_changes(asked: PartyChange, key: RuledKey, names: Mapping[str, str]) -> Iterator[Change]:
     old, old_threshold, new, new_threshold, _ = asked
     yield quorum_change(old, new, (old_threshold, new_threshold), names)
     that_day = len({*old, *new}), min(old_threshold, new_threshold)
     before, afterwards = (len(old), old_threshold), (len(new), new_threshold)
-    yield from totals_of_move(policies, keys=1, before=before, that_day=that_day, afterwards=afterwards)
+    yield from totals_of_move(key.policies, keys=[key], before=before, that_day=that_day, afterwards=afterwards)
 
 
 def _export(case: Case) -> Summary:

@@ -158,6 +158,7 @@ def test_each_form_acts_once_and_not_after_a_change(operator, scene, forms):
 
     change_everything(scene)
     bound = [(url, fields) for url, fields in acted if fields.get("shown") and "action" not in fields]
+    bound = [(url, fields) for url, fields in bound if route_of(url) != "keys/keyshare/*/kit/"]  # its one key stays
     before, other_page = state(), {"csrfmiddlewaretoken": "another page"}
     told = [(url, messages_after(operator, url, fields | other_page)) for url, fields in bound]
     assert [url for url, text in told if "out of date" not in text] == []
