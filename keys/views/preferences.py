@@ -19,9 +19,6 @@ def preference_in(request: Request, *, awaits_people: bool = False) -> Preferenc
     """
     principal, respond_async = principal_in(request), prefers_async(request.META)
     wait, expires_in = (_seconds(request, name) for name in TIMES)
-    # Releases of our own client that don't send `expires-in` promise their callers that `wait` ends the request.
-    if expires_in is None and respond_async and request.META.get("HTTP_USER_AGENT") == "vertex-client":
-        expires_in = wait
     until_expiry = (principal.expires_at - principal.time).total_seconds() if principal.expires_at else None
     lifetime = _shortest(expires_in, until_expiry)
     limit: float = settings.VERTEX_ASYNC_TIMEOUT if respond_async else settings.VERTEX_SYNC_TIMEOUT

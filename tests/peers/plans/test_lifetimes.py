@@ -33,7 +33,6 @@ REVOCATIONS = {
         False,
     ),
 }
-OLD_CLIENT = {"user_agent": "vertex-client"}
 # The headers, and the seconds for which they let a move and a signature wait.
 PREFERENCES: dict[str, tuple[dict[str, str], int, int]] = {
     "async": ({"prefer": "respond-async"}, WEEK, DAY),
@@ -41,7 +40,6 @@ PREFERENCES: dict[str, tuple[dict[str, str], int, int]] = {
     "a lifetime": ({"prefer": "respond-async, expires-in=600"}, 600, 600),
     "a lifetime and a wait": ({"prefer": "respond-async, wait=10, expires-in=600"}, 600, 600),
     "a lifetime above the limit": ({"prefer": "respond-async, expires-in=9999999"}, WEEK, DAY),
-    "a client whose wait is the lifetime": ({"prefer": "respond-async, wait=600", **OLD_CLIENT}, 600, 600),
 }
 
 
