@@ -70,7 +70,11 @@ class _MembersWithRemoved(Members):
 
 def with_removed_names(state: PlanState) -> PlanState:
     """Return a plan's state in which removed peers have names. It is only for display, and must not be stored."""
-    if isinstance(state.members, _MembersWithRemoved) or not (removed := removals()):
+    plan, known = state.content, {state.own, *state.members.peers}
+    has_names = known.issuperset((plan.initiator, *plan.old, *plan.new)) or isinstance(
+        state.members, _MembersWithRemoved
+    )
+    if has_names or not (removed := removals()):
         return state
     names = {_fingerprint_of(removal.card.card): removal.name for removal in removed}
     members = _MembersWithRemoved(**vars(state.members), removed=names)

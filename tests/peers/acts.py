@@ -33,6 +33,12 @@ def _by_one(service: Callable[..., object], **arguments: Any) -> Act:
     return override_settings(VERTEX_TWO_PERSON=False)(lambda: service(name="beta", actor="admin", **arguments))
 
 
+def _limited() -> Act:
+    act = _by_one(peer_limit)
+    Peer.objects.update(suspended_at=None)
+    return act
+
+
 def _letter_refused() -> Act:
     letterbox = token_hex(32)
     Peer.objects.filter(id=new_peer("beta").id).update(letterbox=letterbox)
@@ -72,7 +78,7 @@ PEER_CHANGES: dict[str, Callable[[], Act]] = {
     "peer.accepted": lambda: _by_one(peer_accept, card=new_keys().card("beta"), replace=True),
     "peer.suspended": lambda: _by_one(peer_suspend),
     "peer.resumed": lambda: _by_one(peer_resume),
-    "peer.limited": lambda: _by_one(peer_limit),
+    "peer.limited": _limited,
     "peer.relay_revoked": lambda: _by_one(relay_revoked),
     "peer.removed": lambda: _by_one(peer_remove),
     "renewal.prepared": _renewal_prepared,
