@@ -48,6 +48,7 @@ def test_joiner_declines_a_rule_and_gets_schedule_and_accounts_and_the_leaver_re
     returned = users.wallet(key.public_key, "abc")
     returned.sign(returned.body(signers=["a"]), at="c")
     until(lambda: users.states(key.public_key)["d"], ["erased"])
+    users.calls.clear()  # they have ended, and a retired user can no longer read them
     assert cluster.admins["d"].ok("DELETE /admin/delete-user", {"user_id": users.ids["d"]}) == {}
 
     successor = Users(cluster)
