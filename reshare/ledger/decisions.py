@@ -21,6 +21,7 @@ from audit.models import Decision, Holding
 from audit.services import DecisionKind, Question
 from audit.services.decisions import FactsChanged
 from keys.models import KeyShare, PartyIdentity
+from keys.names import verified_names
 from keys.shares.copies import declare_destroyed, declare_disputed
 from keys.shares.holdings import to_declare
 from keys.shares.storage import ShareUnusable
@@ -105,6 +106,8 @@ def _statement(stored: list[Holding]) -> dict[str, Any]:
     shares = KeyShare.objects.filter(identity__in={row.key_id for row in rows[:_LISTED]}).exclude(public_key=None)
     first = shares.order_by("identity", "created_at").distinct("identity").defer("sealed_share")
     keys = {share.identity_id: share for share in first}
+    # A row gets its holder's name only some seconds after a reshare, and that must not void a first approval.
+    names = verified_names({row.keygen_id for row in rows[:_LISTED] if not row.holder})
     return {
         "number": len(rows),
         "holdings": [
@@ -112,7 +115,7 @@ def _statement(stored: list[Holding]) -> dict[str, Any]:
                 "key": keys[row.key_id].title if row.key_id in keys else "a key",
                 "gid": bytes(row.gid).hex(),
                 "party": row.keygen_id,
-                "holder": row.holder,
+                "holder": row.holder or names.get(row.keygen_id, ""),
                 "kind": row.kind,
                 "count": row.count,
                 "is_old": row.is_old,

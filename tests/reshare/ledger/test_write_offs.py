@@ -76,6 +76,15 @@ def test_theft_at_a_holder_covers_its_keystore_and_refusal_its_old_entries(opera
     assert (states["present_stolen"], states["stolen"], states["refused"]) == (1, 2, 2)
 
 
+def test_first_approval_still_counts_after_the_ledger_stores_the_holders_name(operators, settings):
+    key, settings.VERTEX_TWO_PERSON = new_key(), True
+    learn_peers()
+    holding(key, "g", "share")
+    assert not decide("erasure_refused", "holder:gamma", "operator:operator", acknowledged=True)
+    Holding.objects.update(holder="gamma")  # as the first comparison with peers does
+    assert decide("erasure_refused", "holder:gamma", "operator:approver", acknowledged=True)
+
+
 @pytest.mark.parametrize(
     ("route", "name", "kind", "is_old"),
     [
