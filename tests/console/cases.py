@@ -245,6 +245,7 @@ def _resume_peer(key: KeyShare) -> Decision:
 
 
 def _renewal(key: KeyShare) -> Decision:
+    new_own_card()
     Renewal.objects.create(card=new_keys().card("alpha"), asked_by="admin", prepared_at=timezone.now())
     return asked("renewal", "vertex", was_stolen=True)
 

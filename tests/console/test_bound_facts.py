@@ -35,7 +35,7 @@ READS = {
         dict.fromkeys(("wallets_payment", "wallets_account", "keys_keyshare"), "the key, for the names of addresses"),
     ),
 }
-NAMES = {"peers_peer", "peers_peerparty", "keys_node", "keys_namedaddress", "keys_keyaddress"}
+NAMES = {"peers_peer", "peers_formercard", "peers_peerparty", "keys_node", "keys_namedaddress", "keys_keyaddress"}
 
 
 @pytest.mark.parametrize("kind", cases.MAKERS)
