@@ -13,6 +13,7 @@ with a future serial is ignored until then, or it would override later backups.
 from collections.abc import Mapping
 from contextlib import suppress
 from enum import StrEnum
+from functools import lru_cache
 from typing import Annotated, Any, Final, Literal
 
 import msgspec
@@ -108,6 +109,7 @@ def issue(identity: Identity, declaration: Declaration) -> bytes:
     return msgspec.msgpack.encode((payload, identity.sign(TAG, payload)))
 
 
+@lru_cache(maxsize=4096)
 def parse(encoded: bytes) -> Declaration:
     """Decode and verify a declaration. Raise BadDeclaration. The caller must check that its parties belong to `gid`."""
     if len(encoded) > MAX_BYTES:

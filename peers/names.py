@@ -55,7 +55,7 @@ class PeerDirectory:
                 store_party(party, peer_id=peer.id, identity_key=peer.identity_key)
 
     def names_by_digits(self) -> dict[str, str]:
-        return {_digits_of(key): name for key, name in Peer.objects.values_list("identity_key", "name")}
+        return {_digits_of(key): name for key, name in queries.identity_keys()}
 
     def suspended_names(self) -> set[str]:
         return set(Peer.objects.exclude(suspended_at=None).values_list("name", flat=True))

@@ -17,6 +17,11 @@ def holders_of(parties: Collection[bytes]) -> list[tuple[bytes, str | None]]:
     return fetch(_HOLDERS, [list(parties)] * 2)
 
 
+def identity_keys() -> list[tuple[str, str]]:
+    """Return the identity key and the name of each peer."""
+    return fetch("SELECT identity_key, name FROM peers_peer")
+
+
 def names_of(parties: Collection[bytes]) -> list[tuple[bytes, str | None]]:
     """Return each party of a removed peer with its name, and then the rows of `holders_of`."""
     query = f"""

@@ -14,7 +14,7 @@ from vertex import redis_commands
 from vertex.celery import TaskReference, enqueue
 
 BACKUPS_TASK = TaskReference[()]()
-GATHER = 2.0  # seconds for which the task waits for further keys
+GATHER = 5.0  # seconds for which the task waits for further keys
 _TASK_LOST_AFTER = 60  # seconds
 
 

@@ -21,6 +21,7 @@ from audit.holdings import standing
 from audit.models import Holding
 from keys import clock
 from keys.models import KeyShare, PartyIdentity, ShareExport
+from keys.shares import queries
 from keys.shares.file_statements import countersigned
 from keys.shares.holdings import Generation, Source, mark_absent, store_declaration, store_shares, store_unsigned
 from keys.shares.identities import identity_open
@@ -234,7 +235,7 @@ def _declare_about(identity: PartyIdentity, holding: Holding, *, destroyed_at: i
 def _last_locked(identity: PartyIdentity, gid: bytes, kind: Kind) -> Declaration | None:
     """Lock the party's holding, and return its last declaration in the journal."""
     me = bytes(identity.public)
-    Holding.objects.select_for_update().filter(key_id=identity.id, gid=gid, party=me, kind=kind).only("id").first()
+    queries.lock_holding(identity.id, gid, me, kind)
     record = read_record(record_name(me, gid, kind, me))
     return None if record is None else declarations.parse(record.declaration)
 

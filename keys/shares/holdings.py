@@ -17,7 +17,7 @@ from django.db.models import Exists, OuterRef, Q, QuerySet
 
 from audit import services as audit
 from audit.declarations import Declaration, FileState
-from audit.holdings import SHORTEST_FILE_PAUSE, SHORTEST_PAUSE, standing
+from audit.holdings import LONGEST_FILE_PAUSE, SHORTEST_FILE_PAUSE, SHORTEST_PAUSE, standing
 from audit.models import Holding
 from keys import clock
 from keys.models import KeyShare, PartyIdentity
@@ -74,11 +74,15 @@ def store_shares(
 
 def store_declaration(generation: Generation, encoded: bytes, declared: Declaration, *, source: Source) -> bool:
     """Record a declaration and its event. Return False if the same or a later one is stored, or if it doesn't count."""
+    place = generation.key_id, declared.gid, declared.party, declared.kind
+    if declared.file is not None and source is Source.RECEIVED and queries.has_serial(*place, declared.serial):
+        return False  # each DELETED receipt brings one again, and checking its vertex costs more
     is_own = source is Source.JOURNAL and declared.witness is None
     row = Holding(
         party=declared.party,
         holder=settings.VERTEX_NAME if is_own else "",
         kind=declared.kind,
+        is_old=generation.is_old,
         count=declared.count,
         declaration=encoded,
         serial=declared.serial,
@@ -86,26 +90,27 @@ def store_declaration(generation: Generation, encoded: bytes, declared: Declarat
         ended_at=None if declared.destroyed_at is None else datetime.fromtimestamp(declared.destroyed_at, UTC),
         dispute=Holding.Dispute.DECLARED.value if declared.disputes and declared.destroyed_at is None else "",
     )
-    pause: timedelta | None = timedelta()
     if declared.file is not None:
         row.file_state, row.uncopied = declared.file.state.value, declared.file.uncopied
-        pause = SHORTEST_FILE_PAUSE if row.ended_at is None else None
     if source is Source.RECEIVED:
         is_admitted = _admit(declared, row) if declared.file is None else _admit_file(generation, declared, row)
         if not is_admitted:
             return False
-    if not queries.upsert_declared(generation, row, is_own=is_own, pause=pause):
+    if not queries.upsert_declared(generation, row, is_own=is_own, pause=_first_pause(row)):
         return False
     if source is Source.RECEIVED and row.file_state in (FileState.READABLE, FileState.UNWRITTEN):
         request_backups(generation.key_id)  # it may be the evidence for which an old file waits
     subject = generation.origin.hex()
     data = {"party": row.keygen_id, "what": row.kind, "count": row.count, "declaration": encoded.hex()}
+    # Every refresh declares many files, and their holders' names need no second query.
+    peer = None if row.holder == settings.VERTEX_NAME else row.holder
+    names = {row.keygen_id: peer} if declared.file is not None and row.holder else None
     if row.ended_at is not None:
-        audit.record(action="holding.destroyed", actor="system", subject=subject, data=data)
+        audit.record_each(action="holding.destroyed", actor="system", subject=subject, data=[data], names=names)
     elif row.dispute:
         audit.record(action="holding.disputed", actor="system", subject=subject, data=data)
     else:
-        audit.record(action="holding.declared", actor="system", subject=subject, data=data)
+        audit.record_each(action="holding.declared", actor="system", subject=subject, data=[data], names=names)
     return True
 
 
@@ -152,6 +157,15 @@ def request_declarations() -> None:
     """Have a worker sign the declarations that are due. The sweep repeats this for a lost task."""
     if to_declare().exists():
         enqueue(DECLARE_TASK)
+
+
+def _first_pause(row: Holding) -> timedelta | None:
+    """Return the time until a declared holding is compared with peers. Automatic backups are announced instead."""
+    if not row.file_state:
+        return timedelta()
+    if row.ended_at is not None:
+        return None
+    return LONGEST_FILE_PAUSE if row.file_state == FileState.READABLE and not row.is_old else SHORTEST_FILE_PAUSE
 
 
 def _admit(declared: Declaration, row: Holding) -> bool:

@@ -208,3 +208,15 @@ def upsert_declared(
     held = row.party, row.kind, row.since, row.ended_at
     declared = row.count, row.declaration, row.serial, row.holder, row.dispute, row.file_state, row.uncopied
     return bool(execute(query, [*generation, row.kind, key_id, gid, *held, pause, *declared, is_own]))
+
+
+def lock_holding(key_id: UUID, gid: bytes, party: bytes, kind: str) -> None:
+    """Lock a holding until the commit, if it exists."""
+    query = "SELECT id FROM audit_holding WHERE (key_id, gid, party, kind) = (%s, %s, %s, %s) FOR UPDATE"
+    fetch(query, [key_id, gid, party, kind])
+
+
+def has_serial(key_id: UUID, gid: bytes, party: bytes, kind: str, serial: int) -> bool:
+    """Return whether a holding has the declaration with this serial, or a later one."""
+    query = "SELECT FROM audit_holding WHERE (key_id, gid, party, kind) = (%s, %s, %s, %s) AND serial >= %s"
+    return bool(execute(query, [key_id, gid, party, kind, serial]))

@@ -8,6 +8,7 @@ from django.conf import settings
 from django.db.models.functions import Coalesce, Now
 
 from keys.models import BackupApproval
+from reshare.ledger import queries
 
 log = structlog.get_logger()
 UNAPPROVED = "operators have not approved this VERTEX_BACKUP_PUBLIC_KEY and VERTEX_BACKUP_DIRECTORY"
@@ -30,8 +31,7 @@ def valid_approval() -> BackupApproval | None:
     """Return the approval if it is about this process's settings."""
     if not is_configured():
         return None
-    key, directory = settings.VERTEX_BACKUP_PUBLIC_KEY, settings.VERTEX_BACKUP_DIRECTORY
-    return BackupApproval.objects.filter(backup_key=key, directory=directory).first()
+    return queries.backup_approval(settings.VERTEX_BACKUP_PUBLIC_KEY, settings.VERTEX_BACKUP_DIRECTORY)
 
 
 def backup_fault() -> BackupFault | None:

@@ -34,8 +34,9 @@ from keys.shares.holdings import Generation, Source, store_declaration
 from keys.shares.storage import ShareUnusable
 from keystore import keystore
 from reshare.backups.directory import BackupDirectory
-from reshare.backups.replacement import reason_to_delete, statements_to_repeat, successors_of
-from reshare.backups.selectors import file_name, own_files, shares_to_back_up
+from reshare.backups.replacement import reason_to_delete, statements_to_repeat
+from reshare.backups.selectors import file_name, needs_file
+from reshare.ledger import queries
 
 JOURNAL = "backup-file/"  # then the party and `gid`
 
@@ -113,23 +114,23 @@ class Keeper:
 
     def keep(self, key_ids: Collection[UUID], *, replaced: Collection[UUID] = ()) -> None:
         """Bring these keys' files up to date. The keys in `replaced` are proven to have later backups elsewhere."""
-        key_ids = {*key_ids, *successors_of(key_ids)}  # their files replace those of the parties that have left
-        identities, repeated = PartyIdentity.objects.in_bulk(key_ids), statements_to_repeat(key_ids)
-        shares = {
-            (share.identity_id, bytes(share.gid or b"")): share
-            for share in shares_to_back_up().filter(identity__in=key_ids)
-        }
-        listed = (_listed_file(identities[row.key_id], row) for row in own_files().filter(key_id__in=key_ids))
+        key_ids = {*key_ids, *queries.successors_of(key_ids)}  # their files replace those of the parties that have left
+        identities = {identity.id: identity for identity in queries.signing_identities(key_ids)}
+        in_use = filter(needs_file, queries.activated_shares(identities))
+        shares = {(share.identity_id, bytes(share.gid or b"")): share for share in in_use}
+        rows = queries.standing_files(identities)
+        own = [row for row in rows if row.party == identities[row.key_id].public]
+        repeated = statements_to_repeat(own, {row.key_id for row in rows if row.is_old})
+        listed = (_listed_file(identities[row.key_id], row) for row in own)
         files = {(file.identity.id, file.generation.gid): file for file in listed if file is not None}
         for (key_id, gid), share in shares.items():
-            share.identity = identities[key_id]
             if (key_id, gid) not in files:
-                files[key_id, gid] = _File(share.identity, generation_of(share))
+                files[key_id, gid] = _File(identities[key_id], generation_of(share))
         for place, file in files.items():
             with self._errors_noted(file):
                 self._check(file, again=place in repeated)
                 if place in shares and file.state != FileState.READABLE and not file.is_ordered:
-                    self._write(file, shares[place])
+                    self._write(file, shares[place].id)
         readable = {gid for (_, gid), file in files.items() if file.state == FileState.READABLE}
         for place, file in files.items():
             if place not in shares or file.is_ordered:
@@ -174,20 +175,20 @@ class Keeper:
         if file.state == FileState.READABLE and not file.is_ordered:
             self._declare(file, FileState.UNREADABLE)
 
-    def _write(self, file: _File, share: KeyShare) -> None:
+    def _write(self, file: _File, share_id: UUID) -> None:
         if self.directory is None:
             return
-        backup = backup_of(share, "encrypted")
-        content = {"scheme": share.scheme, "export_type": backup.kind, "key_share": backup.text()}
-        data, name, earlier = json.dumps(content).encode(), file_name(share), file.record
         # A listed file without a record is that of the party's earlier vertex.
+        earlier, key = file.record, settings.VERTEX_BACKUP_PUBLIC_KEY
         has_strays = earlier.has_strays if earlier is not None else file.state is not None
-        key, digest = settings.VERTEX_BACKUP_PUBLIC_KEY, hashlib.sha256(data).digest()
         with transaction.atomic():
             check_running()
             # With this lock, the share's DELETED receipt either carries the declaration, or no file is written.
-            if not shares_to_back_up().filter(id=share.id).select_for_update(no_key=True).values_list("id"):
+            if not needs_file(share := queries.lock_share(share_id)):
                 return
+            share.identity = file.identity
+            name, data = file_name(share), _content_of(share)
+            digest = hashlib.sha256(data).digest()
             file.save(FileRecord(name, share.generation, self.directory.id, key, digest, has_strays))
             if file.state is None or earlier is None:
                 self._declare(file, FileState.PENDING, again=True)
@@ -224,6 +225,12 @@ class Keeper:
             with transaction.atomic(savepoint=False):
                 encoded = declare_file(file.identity, file.generation, state, count=count)
             file.state, file.count, self.declared[file.identity.id, file.generation.gid] = state, count, encoded
+
+
+def _content_of(share: KeyShare) -> bytes:
+    """Return a share's file, as `vertex-client backup save` would write it."""
+    backup = backup_of(share, "encrypted")
+    return json.dumps({"scheme": share.scheme, "export_type": backup.kind, "key_share": backup.text()}).encode()
 
 
 def _end_without_file(file: _File, record: FileRecord) -> FileState | None:

@@ -5,16 +5,18 @@ keys whose requests were lost, retries failed writes, and has every file read ba
 """
 
 from collections.abc import Collection, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from uuid import UUID
 
 from celery import shared_task
 from django.conf import settings
+from django.db import connection
 from django.db.models import Exists, OuterRef, QuerySet
 
 from audit import services as audit
 from audit.declarations import FileState
+from audit.holdings import standing
 from audit.models import Decision, Holding
 from keys.models import BackupApproval
 from keys.queries import is_stopped
@@ -28,7 +30,7 @@ from reshare.backups.selectors import name_ending, own_files, own_holdings, shar
 from vertex import redis_commands
 from vertex.celery import enqueue, enqueue_on_commit
 from vertex.liveness import reconciled
-from vertex.locks import free_database_locks
+from vertex.locks import try_database_lock
 
 APPROVAL, SUBJECT = "automatic_backups", "vertex"  # the kind and the subject of the operators' decision
 LOCK = 0x6261_636B  # the number of the database lock that lets only one worker touch the files
@@ -38,12 +40,12 @@ _READ_BACK_EVERY = 86_400  # seconds
 
 
 def request_backup_sweep() -> None:
-    """Have a worker sweep if that is due, or the settings have changed, and this vertex makes or has any files."""
+    """Have a worker sweep if that is due, or the settings have changed, and this vertex makes or lists any files."""
     period = f"sweep:{settings.VERTEX_BACKUP_PUBLIC_KEY}:{settings.VERTEX_BACKUP_DIRECTORY}"
-    if _begins(period, _SWEEPS_BETWEEN * settings.VERTEX_SWEEP):
-        news.mark_old_files()
-        if is_configured() or own_files().exists():
-            enqueue(sweep_task)
+    if not _begins(period, _SWEEPS_BETWEEN * settings.VERTEX_SWEEP):
+        return
+    if is_configured() or standing().filter(kind=Holding.Kind.AUTOMATIC).exists():
+        enqueue(sweep_task)
 
 
 def _begins(period: str, seconds: float) -> bool:
@@ -65,6 +67,7 @@ def backups_task() -> None:
 @shared_task(name="reshare.backup_sweep")
 def sweep_task() -> None:
     """Ask operators for a missing approval, and queue each key whose files are not as they should be."""
+    news.catch_up()
     if is_configured() and valid_approval() is None:
         _ask_operators()
     with _turn() as keeper:
@@ -79,7 +82,7 @@ def sweep_task() -> None:
 def take_later_backups(gid: bytes, declarations: Collection[bytes]) -> None:
     """Have a worker delete a leaver's files if these declarations prove that the new holders have enough."""
     if declarations and is_configured():
-        for key_id in own_files().filter(gid=gid).values_list("key_id", flat=True):
+        for key_id in own_files().filter(origin=gid).values_list("key_id", flat=True):
             if proves_replacement(key_id, declarations):
                 enqueue_on_commit(later_backups_task, str(key_id), [encoded.hex() for encoded in declarations])
 
@@ -97,8 +100,11 @@ def later_backups_task(key_id: str, declarations: list[str]) -> None:
 
 @contextmanager
 def _turn() -> Iterator[Keeper | None]:
-    """Yield a keeper, and afterwards announce its work. Yield None if another worker is at it, or nobody may be."""
-    with free_database_locks([LOCK]) as (is_mine,):
+    """Yield a keeper, and afterwards announce its work. Yield None if another worker is at it, or nobody may be.
+
+    The lock has a connection of its own, because a thread gives its connection back whenever it waits for a server.
+    """
+    with closing(connection.copy()) as own, try_database_lock(LOCK, own) as is_mine:
         if not is_mine or not reconciled() or is_stopped():
             yield None
             return
@@ -108,8 +114,8 @@ def _turn() -> Iterator[Keeper | None]:
         except OSError as error:
             keeper.errors.append(error)
         yield keeper
-        news.announce(keeper.declared)
         _report(keeper, approval)
+    news.announce(keeper.declared)
 
 
 def _directory_of(approval: BackupApproval) -> BackupDirectory:

@@ -15,16 +15,13 @@ from datetime import timedelta
 from typing import NamedTuple
 from uuid import UUID
 
-from django.db.models import Exists, OuterRef
-
 from audit import declarations
 from audit.declarations import FileState
-from audit.holdings import standing
 from audit.models import Holding
 from keys import clock
 from keys.models import KeyShare
 from keys.shares.file_statements import vouching_holder
-from reshare.backups.selectors import own_files
+from reshare.ledger import queries
 from reshare.models import Reshare
 
 _FRESH_FOR = timedelta(days=3)
@@ -43,28 +40,28 @@ def reason_to_delete(key_id: UUID, gid: bytes, generation: int, readable: Collec
 
     `readable` has the `gid` of each own file that the caller has just read back.
     """
-    later = _later_than(key_id, generation)
+    shares = queries.activated_shares([key_id])
+    later = _later_than(key_id, generation, shares)
     if not (later.shares or later.has_left):
         return None
-    rows = list(Holding.objects.filter(gid__in=[gid, *(share.gid for share in later.shares)]).defer("declaration"))
+    rows = queries.holdings_of_generations([gid, *(bytes(share.gid or b"") for share in later.shares)])
     for share in later.shares:
         if _threshold_of_files(rows, bytes(share.gid or b""), share.parties, share.threshold or 1):
             return FileState.REPLACED
     has_new_file = any(bytes(share.gid or b"") in readable for share in later.shares)
-    if (has_new_file or later.has_left) and _never_had_threshold(key_id, gid, rows):
+    old = next((share for share in shares if share.gid == gid), None)  # a restored database may lack it
+    if (has_new_file or later.has_left) and old is not None and _never_had_threshold(old, rows):
         return FileState.DELETED
     return None
 
 
-def _later_than(key_id: UUID, generation: int) -> _Later:
+def _later_than(key_id: UUID, generation: int, activated: Iterable[KeyShare]) -> _Later:
     """Return the shares that became active after one of this `Key`. The vertex may have gone on as another party."""
-    activated = KeyShare.objects.exclude(activated_at=None).defer("sealed_share")
-    shares = list(activated.filter(identity=key_id, generation__gt=generation))
+    shares = [share for share in activated if share.generation > generation]
     if any(share.state in KeyShare.SIGNING for share in shares) or (departure := departure_of(key_id)) is None:
         return _Later(shares, has_left=False)
-    joined = list(KeyShare.objects.filter(gid=departure.new_gid).values_list("identity", "generation"))
-    for other_key, first in joined:
-        shares += activated.filter(identity=other_key, generation__gte=first)
+    joined = dict(KeyShare.objects.filter(gid=departure.new_gid).values_list("identity", "generation"))
+    shares += (share for share in queries.activated_shares(joined) if share.generation >= joined[share.identity_id])
     return _Later(shares, has_left=not joined)
 
 
@@ -75,18 +72,13 @@ def departure_of(key_id: UUID) -> Reshare | None:
     return next((row for row in rows if bytes(row.identity.public).hex() not in row.new_parties), None)
 
 
-def successors_of(key_ids: Collection[UUID]) -> set[UUID]:
-    """Return the `Key`s as which this vertex has gone on after the parties of these have left."""
-    complete = Reshare.objects.filter(identity__in=key_ids, new_share=None).exclude(completed_at=None)
-    return set(KeyShare.objects.filter(gid__in=complete.values("new_gid")).values_list("identity", flat=True))
-
-
-def statements_to_repeat(key_ids: Collection[UUID]) -> set[tuple[UUID, bytes]]:
-    """Return the own files, by key and `gid`, for whose read-back the deletion of an old file may wait."""
-    old = standing().filter(key_id=OuterRef("key_id"), kind=Holding.Kind.AUTOMATIC, is_old=True)
-    files = own_files().filter(Exists(old), key_id__in=key_ids, is_old=False, file_state=FileState.READABLE)
-    aged = files.filter(serial__lt=_serial_before(_REPEATED_AFTER))
-    return {(key_id, bytes(gid)) for key_id, gid in aged.values_list("key_id", "gid")}
+def statements_to_repeat(own: Iterable[Holding], with_old_files: Collection[UUID]) -> set[tuple[UUID, bytes]]:
+    """Return the `own` files, by key and `gid`, for whose read-back the deletion of an old file may wait."""
+    present = (row for row in own if row.key_id in with_old_files and not row.is_old)
+    if not (readable := [row for row in present if row.file_state == FileState.READABLE]):
+        return set()
+    latest = _serial_before(_REPEATED_AFTER)
+    return {(row.key_id, bytes(row.gid)) for row in readable if row.serial < latest}
 
 
 def _serial_before(age: timedelta) -> int:
@@ -111,15 +103,12 @@ def _threshold_of_files(rows: Iterable[Holding], gid: bytes, parties: Collection
     return counted if len(counted) >= threshold else []
 
 
-def _never_had_threshold(key_id: UUID, gid: bytes, rows: Collection[Holding]) -> bool:
+def _never_had_threshold(share: KeyShare, rows: Collection[Holding]) -> bool:
     """Return whether too many holders have erased their shares without a backup for the generation to have enough."""
-    share = KeyShare.objects.filter(identity=key_id, gid=gid).only("threshold", "parties").first()
-    if share is None or share.threshold is None:
-        return False
-    own = [row for row in rows if (row.key_id, bytes(row.gid)) == (key_id, gid)]
+    own = [row for row in rows if (row.key_id, row.gid) == (share.identity_id, share.gid)]
     erased = {bytes(row.party).hex() for row in own if row.kind == Holding.Kind.SHARE and row.ended_at is not None}
     backed_up = {bytes(row.party).hex() for row in own if _may_have_counted(row)}
-    return len(set(share.parties) - (erased - backed_up)) < share.threshold
+    return len(set(share.parties) - (erased - backed_up)) < (share.threshold or 0)
 
 
 def _may_have_counted(row: Holding) -> bool:
@@ -137,7 +126,7 @@ def backups_for_leavers(complete: Reshare, with_files: Iterable[bytes]) -> list[
     if all(party.hex() in complete.new_parties for party in with_files):
         return []
     gid = bytes(complete.new_gid or b"")
-    rows = Holding.objects.filter(gid=gid, kind=Holding.Kind.AUTOMATIC)
+    rows = queries.holdings_of_generations([gid])
     files = _threshold_of_files(rows, gid, complete.new_parties, complete.new_threshold)
     return [bytes(row.declaration or b"") for row in files]
 
@@ -147,7 +136,7 @@ def proves_replacement(key_id: UUID, encoded: Iterable[bytes]) -> bool:
 
     A vertex that goes on as another party takes none, because its ledger may know that these files have vanished.
     """
-    if (departure := departure_of(key_id)) is None or successors_of([key_id]):
+    if (departure := departure_of(key_id)) is None or queries.successors_of([key_id]):
         return False
     parties, earliest = set(), _serial_before(_FRESH_FOR)
     for each in encoded:

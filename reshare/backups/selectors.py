@@ -10,8 +10,13 @@ from keys.models import KeyShare, PartyIdentity
 from keys.selectors import public_key_hex
 
 
+def needs_file(share: KeyShare) -> bool:
+    """Return whether a share should have a file: it is in use, and neither suspended nor exported."""
+    return share.state in KeyShare.SIGNING and not share.suspended and share.exported_at is None
+
+
 def shares_to_back_up() -> QuerySet[KeyShare]:
-    """Return the shares that should have a file: those in use that are neither suspended nor exported."""
+    """Return the shares for which `needs_file` holds."""
     return KeyShare.objects.filter(state__in=KeyShare.SIGNING, suspended="", exported_at=None)
 
 

@@ -1,10 +1,12 @@
-"""The SQL by which reshares find their holdings."""
+"""The SQL by which reshares find their holdings, and that which automatic backups need in every refresh."""
 
 from collections.abc import Collection
 from uuid import UUID
 
+from audit.models import Holding
+from keys.models import BackupApproval, KeyShare, PartyIdentity
 from reshare.models import Reshare
-from vertex.postgres.rows import fetch
+from vertex.postgres.rows import fetch, select
 
 
 def earlier_origins(row: Reshare) -> list[bytes]:
@@ -94,3 +96,61 @@ def settled_attempts(gid: bytes) -> list[tuple[bytes, bytes]]:
                                SELECT FROM reshare_reshare WHERE rid = subject AND identity_id = share.identity_id))
     """
     return fetch(query, [gid, gid])
+
+
+# --- automatic backups ----------------------------------------------------------------------------------------------
+
+
+def backup_approval(backup_key: str, directory: str) -> BackupApproval | None:
+    """Return the approval if it is about this key and this directory."""
+    return next(iter(select(BackupApproval, "backup_key = %s AND directory = %s", [backup_key, directory])), None)
+
+
+def signing_identities(key_ids: Collection[UUID]) -> list[PartyIdentity]:
+    """Return the identities of these keys, except the destroyed ones."""
+    return select(PartyIdentity, "id = ANY(%s) AND data_key IS NOT NULL", [list(key_ids)])
+
+
+def successors_of(key_ids: Collection[UUID]) -> set[UUID]:
+    """Return the `Key`s as which this vertex has gone on after the parties of these have left."""
+    query = """
+        SELECT share.identity_id FROM reshare_reshare AS attempt JOIN keys_keyshare AS share ON share.gid = new_gid
+         WHERE attempt.identity_id = ANY(%s) AND new_share_id IS NULL AND completed_at IS NOT NULL
+    """
+    return {key_id for (key_id,) in fetch(query, [list(key_ids)])}
+
+
+def activated_shares(key_ids: Collection[UUID]) -> list[KeyShare]:
+    """Return all shares of these keys that have ever been active."""
+    condition = "identity_id = ANY(%s) AND activated_at IS NOT NULL"
+    return select(KeyShare, condition, [list(key_ids)], without="sealed_share")
+
+
+def lock_share(share_id: UUID) -> KeyShare:
+    """Return a share, whose state then can't change until the commit."""
+    return select(KeyShare, "id = %s FOR NO KEY UPDATE", [share_id])[0]
+
+
+def standing_files(key_ids: Collection[UUID]) -> list[Holding]:
+    """Return the automatic backups that may exist in these keys' ledgers."""
+    return select(Holding, "key_id = ANY(%s) AND ended_at IS NULL AND kind = 'automatic'", [list(key_ids)])
+
+
+def holdings_of_generations(gids: Collection[bytes]) -> list[Holding]:
+    """Return the rows about these generations' own shares and copies in all ledgers, also the ended ones."""
+    return select(Holding, "origin = ANY(%s::bytea[]) AND gid = origin", [list(gids)])
+
+
+def parties_of_generations(gids: Collection[bytes]) -> list[tuple[UUID, bytes, int, bytes, bool]]:
+    """Return the key, `gid`, threshold and each party of these generations, and whether the generation is old.
+
+    A party comes twice if the key has both a share and the holdings of an old generation. The old one comes last.
+    """
+    query = """
+        SELECT identity_id, gid, threshold::int, decode(party, 'hex'), false AS is_old
+          FROM keys_keyshare, jsonb_array_elements_text(parties) AS party WHERE gid = ANY(%s::bytea[])
+         UNION ALL SELECT key_id, gid, threshold, party, true FROM audit_holding
+                    WHERE origin = ANY(%s::bytea[]) AND kind = 'share' AND is_old
+         ORDER BY is_old
+    """
+    return fetch(query, [list(gids)] * 2)

@@ -3,7 +3,6 @@
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from datetime import datetime
-from itertools import zip_longest
 
 from django.db.models import Q
 
@@ -69,6 +68,8 @@ def _key(
 
 def _ages(shares: Sequence[KeyShare], end: datetime) -> Iterator[int]:
     """Yield the seconds for which each share was in use until `end`. A restored share is as old as its backup."""
-    for share, successor in zip_longest(shares, shares[1:]):
-        until = min(filter(None, (end, share.erased_at, successor and successor.activated_at)))
-        yield max(0, int((until - (share.backed_up_at or share.activated_at)).total_seconds()))
+    replaced_at = [*(share.activated_at for share in shares[1:]), None]
+    for share, replaced in zip(shares, replaced_at, strict=True):
+        since = share.backed_up_at or share.activated_at or end
+        until = min(time for time in (end, share.erased_at, replaced) if time is not None)
+        yield max(0, int((until - since).total_seconds()))

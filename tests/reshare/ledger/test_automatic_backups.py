@@ -7,6 +7,7 @@ from datetime import timedelta
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
+from django.db.models.functions import Now
 from msgspec.structs import replace
 
 from audit import declarations
@@ -19,6 +20,7 @@ from keys.receipts.signers import signature_of
 from keys.safeguards.stopping import stop
 from keys.shares import file_statements
 from mpc.identity import Identity
+from mpc.wire import encode
 from peers.schedule.status import obstacle_of
 from reshare.backups import directory, keeper, news, passes
 from reshare.backups.approval import UNAPPROVED, backup_fault
@@ -31,6 +33,7 @@ from tests.life import Killed
 from tests.reshare.ledger.automatic import Backups, shares_in
 from tests.reshare.ledger.checkpoints import shared_beginning
 from vertex.errors import ApiError
+from vertex.kits.backup_container import FORMAT, Container
 
 pytestmark = pytest.mark.long
 
@@ -93,6 +96,18 @@ def test_files_follow_a_refresh_without_a_decision_or_a_comparison_of_ledgers(ba
         ("automatic_backups",)
     ]
     assert not ledgers_of([sites.at("a").share])[0].keystore_copies
+
+
+def test_lost_announcements_are_made_up_for_after_one_sweep(backups, sites):
+    backups.enable("abc")
+    sites.reshare("abc", confirming="ab")
+    sites.letters.clear()
+    backups.sweep("a")
+    assert backups.files("a") == {"a": [1, 2]}
+    due = Holding.objects.filter(is_old=False, due_at__lte=Now())
+    assert [(sites.owners[row.party], row.file_state) for row in due] == [("a", "readable")]
+    backups.settle()
+    assert backups.files("abc") == {"a": [2], "b": [2], "c": [2]}
 
 
 def test_nothing_is_written_before_the_approval_and_a_rejection_is_not_asked_again(backups, sites):
@@ -367,6 +382,20 @@ def test_restored_database_loses_no_file_and_lists_no_deleted_one(backups, sites
     backups.settle()
     assert backups.files("a") == {"a": [2]}
     assert sites.ledgers("abc") == ["a automatic", "b automatic", "c automatic"]
+
+
+def test_vertex_restored_from_a_file_makes_its_own_and_the_first_one_stays_listed(backups, sites):
+    backups.enable("abc")
+    [(content, _)] = shares_in(backups.folder("a"), backups.key).values()
+    del sites.own_settings["a"]
+    sites.restore_share("a", Container(format=FORMAT, kind="plaintext", body=encode(content)).text())
+    sites.write_letters()
+    backups.enable("a")
+    assert (backups.files("a"), usable(sites, "b")) == ({"a": [1, 1]}, 3)
+    refresh(backups)
+    backups.settle()
+    assert backups.files("abc") == {"a": [1, 2], "b": [2], "c": [2]}
+    assert [sites.owners[x.party] for x in sites.exposure("b").holdings if x.is_old and x.kind == "automatic"] == ["a"]
 
 
 STEPS = {

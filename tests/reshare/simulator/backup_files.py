@@ -18,6 +18,7 @@ from django.conf import settings
 
 from audit.models import Holding
 from keys.models import KeyShare, Stop
+from keys.shares.backup_requests import GATHER
 from reshare.backups import passes
 from reshare.backups.directory import MARKER
 from reshare.backups.keeper import Keeper
@@ -178,7 +179,7 @@ def let_backups_run(world, *, seconds=0):
             redis.delete(key)
         world.wait(seconds)
     for _ in range(3):
-        world.truth.time += 3
+        world.truth.time += GATHER + 1
         world.settle()
 
 
