@@ -87,7 +87,8 @@ check-long: servers
 ## Run the automated steps of the release checklist in CONTRIBUTING.md.
 release-check:
 	@failed=; for step in .ci/run "make upgrade-test FROM=$(LAST_RELEASE)" "make package-test" \
-		"make simulate MINUTES=20" "make soak MINUTES=20" "make bench"; do \
+		"make simulate MINUTES=20" "make soak MINUTES=20" "make bench" "make bench ARGS=--only=plans" \
+		"make bench ARGS=--only=delay" "$(PY) -m tests.bench.footprint"; do \
 		echo "Step $$step"; $$step || failed="$$failed\n  $$step"; \
 	done; test -z "$$failed" || { printf "Failed steps:$$failed\n" >&2; exit 1; }
 
@@ -196,7 +197,7 @@ schema: $(INSTALLED)
 	$(WITHOUT_SERVERS) $(PY) -W ignore::RuntimeWarning manage.py spectacular \
 		--validate --fail-on-warn --format openapi-json --file docs/openapi.json
 
-## Write the manual's tables of settings, errors, metrics and alerts. A test fails if they differ from the code.
+## Write the manual's tables of settings and errors. A test fails if they differ from the code.
 .PHONY: reference
 reference: $(INSTALLED)
 	$(PY) -m tests.house.reference

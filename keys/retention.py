@@ -1,7 +1,49 @@
 """Deletion of old rows, one batch at a time. The database's clock decides their age.
 
-retention.md lists what stays for ever. The process of the sweep can't open the keystore. So a worker deletes the
-rows whose encryption keys may still be in the keystore (`reshare.services.clean_up`).
+The process of the sweep can't open the keystore. So a worker deletes the rows whose encryption keys may still be in the
+keystore (`reshare.services.clean_up`).
+
+`listen` deletes expired rows about every two minutes (60 times `VERTEX_SWEEP`). This list says when each table's rows
+go, and a test checks that it is complete:
+
+* `keys_operation`, `keys_protocolsession`, `audit_decision`: `VERTEX_OPERATION_LIFE` after they end. Started reshares,
+  and decisions about reshares and deletions, are kept.
+* `peers_plan`, `peers_plannedkey`: `VERTEX_OPERATION_LIFE` after the request, but at least 14 days. Reshare requests
+  that operators decided on are kept.
+* `wallets_payment`, `wallets_versionrequest`: `VERTEX_OPERATION_LIFE` after the nonce is used, once no longer watched.
+  Unsigned payments last an hour, or a week plus `VERTEX_APPROVAL_LIFE` (at least a day) if they needed approval. An
+  `Idempotency-Key` expires as a whole, at least `VERTEX_OPERATION_LIFE` after its last use.
+* `wallets_paymentrecord`, `wallets_paymentterm`, `wallets_paymentcursor`: after `VERTEX_OPERATION_LIFE`, but only for
+  unsigned payments.
+* `keys_apikey`: `VERTEX_OPERATION_LIFE` after they end, if the user created them. Others are kept to record which
+  operators saw them.
+* `keys_webhookdelivery`: `VERTEX_DELIVERY_LIFE` after delivery ends.
+* `keys_keyshare`, `keys_partyidentity`: only if the key never got a share: after `VERTEX_UNUSED_KEY_LIFE`, or a day
+  after its user deletes it.
+* `reshare_reshare`, `reshare_proofchallenge`: only if the attempt failed before starting.
+* `keys_sessionmessage`, `keys_consolesession`, `keys_rulecount`, `keys_rulerequest`, `peers_signingrequest`,
+  `peers_awaiteddecision`: when their session, request or limit period ends.
+* `wallets_paymentnote`, `audit_refusal`: within two minutes of their last use.
+* `keys_countedrequest`: after 7 days.
+* `reshare_bulkdeletion`, `reshare_bulkdeletionitem`: after at least 7 days, but only if no operator answered.
+* `keys_message`, `peers_queuedclaim`: after 30 days, or when a claim is acknowledged.
+* `peers_callerschange`, `keys_boxkey`: when replaced.
+* `audit_event`, `audit_audithead`: when operators archive them.
+* `keys_apiuser`, `keys_operator`, `keys_operator_groups`, `keys_operator_user_permissions`, `keys_policy`,
+  `keys_policy_rules`, `keys_rule`, `keys_webhookendpoint`, `keys_recipient`, `keys_passkey`, `keys_partyname`,
+  `keys_namedaddress`, `peers_peer`, `peers_activity`, `peers_peerparty`, `peers_standingapproval`, `wallets_account`,
+  `peers_custodian`, `peers_custodianchallenge`: when someone deletes them or their owner. Challenges end at enrolment,
+  or after at least 30 days.
+* `keys_usedsid`: never, because a share must not sign twice with one session id.
+* `keys_pairstate`, `keys_shareexport`, `audit_kit`, `audit_kitdrill`, `audit_segment`, `keys_lostperiod`,
+  `peers_formercard`, `peers_removedpeer`, `peers_removedparty`, `keys_receipt`, `keys_statement`, `keys_peerhead`,
+  `keys_erasure`, `keys_erasureclaim`, `audit_deletion`, `audit_holding`, `reshare_sharingorder`, `reshare_sharereport`,
+  `reshare_responsecount`, `reshare_move`, `reshare_movedkey`, `peers_removedcustodian`, `peers_kitfile`: never, because
+  they are evidence of votes, erasures, bans, copies and restores. A kit takes 18 kB per holder and custodian.
+* `keys_keyaddress`, `peers_refreshtry`, `audit_siemcursor`, `keys_node`, `keys_renewal`, `keys_finishedcatchup`,
+  `peers_owncard`, `keys_inbox`, `keys_secretdigest`, `keys_backupapproval`, `keys_acceptedrisk`, `keys_stop`,
+  `wallets_finalizingchain`, `auth_group`, `auth_group_permissions`, `auth_permission`, `django_content_type`,
+  `django_admin_log`: never. They hold at most two rows per key or party, or don't grow with use.
 """
 
 from datetime import datetime, timedelta

@@ -56,7 +56,7 @@ _DECIDE = {
 
 @admin.register(Move)
 class MoveAdmin(GrowingAdmin):
-    empty_text = "To request a reshare, use “Change quorum” on a key's page or “Replace this peer” on a peer's page."
+    empty_text = "Use “Request a reshare” on a key's page or “Replace this peer” on a peer's page."
     change_list_template = "console/reported_list.html"
     list_display = ["title", "user", "state_badge", "created_at"]
     list_filter = ["state"]

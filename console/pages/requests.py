@@ -57,7 +57,7 @@ def change_quorum(keys: ReadOnlyAdmin, request: HttpRequest, key_id: UUID) -> Ht
     """Show the form of a key's new quorum."""
     share = _share(request, key_id)
     texts: dict[str, Any] = {
-        "title": "Change quorum",
+        "title": "Request a reshare",
         "heading": format_html("Change the quorum of the key {}", quoted(share.title)),
         "lead": (
             "The public key stays the same. Operators at every vertex, including this one, must approve. The new "

@@ -1,4 +1,5 @@
-# Prometheus rules for vertices and their relays. `make reference` lists the alerts in docs/reference/alerts.md.
+# Prometheus rules for vertices and their relays. Each alert says what to do, and names its page of the manual.
+# Counts cover the last ten minutes, and all targets of the `relay` job are treated as a single relay.
 #
 # They expect job="vertex" and vertex="NAME" on each `web`, and job="relay" on the relay, as in prometheus.yaml.
 # Each `web` reports the totals of its whole vertex, so the rules take the maximum of instances, never their sum.
@@ -279,7 +280,7 @@ groups:
         annotations:
           summary: "Old shares still exist after a committed reshare of {{ $labels.vertex }}."
           description: They are listed on the Old shares page. Ask the holders to start their vertices, or record the shares as lost. Each company must record this separately.
-          manual: docs/use/quorum-changes.md#if-a-change-doesnt-finish
+          manual: docs/use/quorum-changes.md#if-a-reshare-doesnt-finish
       - alert: VertexOldQuorum
         expr: max by (vertex) (vertex_old_quorums) > 0
         for: 5m
@@ -326,13 +327,13 @@ groups:
         annotations:
           summary: "A reshare at {{ $labels.vertex }} is still undecided after its deadline."
           description: The reshare's page shows which parties are late. Ask them to start their vertices, or use that page to supersede or continue the reshare.
-          manual: docs/use/quorum-changes.md#if-a-change-doesnt-finish
+          manual: docs/use/quorum-changes.md#if-a-reshare-doesnt-finish
       - alert: VertexNewShareMissing
         expr: max by (vertex) (vertex_alarms{alarm="share_missing"}) > 0
         labels: { severity: critical }
         annotations:
           summary: "A reshare at {{ $labels.vertex }} is held, because a new holder has lost its share."
-          description: Keep the backups of the old shares. The reshare's page names the holder. Ask it to repair its keystore, or reject the change.
+          description: Keep the backups of the old shares. The reshare's page names the holder. Ask it to repair its keystore, or reject the reshare.
           manual: docs/use/quorum-changes.md#a-held-confirmation
       - alert: VertexNewHolderSilent
         expr: max by (vertex) (vertex_alarms{alarm="holder_silent"}) > 0
@@ -347,14 +348,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A reshare at {{ $labels.vertex }} is held, because a new holder lacks a pair state."
-          description: The new share is intact, and can be repaired once it is active. Waive the proof on the reshare's page, or reject the change.
+          description: The new share is intact, and can be repaired once it is active. Waive the proof on the reshare's page, or reject the reshare.
           manual: docs/use/quorum-changes.md#a-held-confirmation
       - alert: VertexOldSharesLost
         expr: max by (vertex) (vertex_alarms{alarm="old_shares_lost"}) > 0
         labels: { severity: critical }
         annotations:
           summary: "A reshare at {{ $labels.vertex }} can't be aborted, because the old shares may not be enough to sign."
-          description: Keep the new shares. The reshare's page says who reports each loss. Confirm the deletion to complete the change, or have the old share repaired.
+          description: Keep the new shares. The reshare's page says who reports each loss. Confirm the deletion to complete the reshare, or have the old share repaired.
           manual: docs/use/quorum-changes.md#a-lost-old-share
       - alert: VertexShareMissing
         expr: max by (vertex, survives) (vertex_keys_with_missing_shares) > 0

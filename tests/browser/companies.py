@@ -125,7 +125,7 @@ class _Company:
 
         page.click(f".vx-moved >> text={KEY}")
         self._look("key")
-        page.click("text=Change quorum")
+        page.click("text=Request a reshare")
         self._look("quorum-form")
         self._open("peers/peer/")
         page.click(f"#result_list a:text-is('{leaver}')")

@@ -1,9 +1,8 @@
-"""`make reference`: the manual's tables of settings, errors, metrics and alerts, written from the code.
+"""`make reference`: the manual's tables of settings and errors, written from the code.
 
 Each of these pages begins with its own text. This replaces all that follows the line `MARK`.
 """
 
-import ast
 import os
 import re
 from itertools import groupby
@@ -11,8 +10,7 @@ from itertools import groupby
 from relay import settings as relay
 from server.settings import kinds
 from server.settings.environment import REFUSED
-from tests.house.checkout import CHECKOUT, PACKAGES
-from tests.monitoring import shipped
+from tests.house.checkout import CHECKOUT
 from vertex import chain_settings, variables
 from vertex.error_codes import ErrorCode
 from vertex.error_types import ERROR_STATUS
@@ -22,7 +20,6 @@ FOLDER = CHECKOUT / "docs/reference"
 MARK = "<!-- `make reference` writes the rest of this page from the code. -->\n"
 TIMES = {"d": 86_400, "h": 3_600, "min": 60, "s": 1}
 SIZES = {"GiB": 1 << 30, "MiB": 1 << 20, "KiB": 1 << 10, "": 1}
-METRIC = re.compile(r"(vertex|relay)_[a-z_]+")
 
 
 def link(cited):
@@ -115,57 +112,7 @@ def errors():
     yield table("Error codes", ["`err_code`", "meaning"], codes)
 
 
-def declared_metrics(source):
-    """Yield the name, type, labels and help of each metric, whose name and help stand side by side in the source.
-
-    Some gauges exist only on a running vertex. tests/monitoring/ compares this with the metrics of real ones.
-    """
-    tree = ast.parse(source)
-    constants = {ast.unparse(node.targets[0]): node.value for node in tree.body if isinstance(node, ast.Assign)}
-    found = []
-    for node in ast.walk(tree):
-        match node:
-            case ast.Call(function, arguments, keywords):
-                found.append([ast.unparse(function), *arguments, *(k.value for k in keywords if k.arg == "labels")])
-            case ast.Tuple(items):
-                found.append(["", *items])
-            case ast.Dict(keys, values):
-                found += (["", *pair] for pair in zip(keys, values, strict=True))
-    for declaration in found:
-        match declaration:
-            case [function, ast.Constant(str(name)), ast.Constant(str(text)), *more] if METRIC.fullmatch(name):
-                third = constants.get(ast.unparse(more[0]), more[0]) if more else None
-                labels = re.findall(r"\w+", ast.unparse(third)) if isinstance(third, ast.List | ast.Constant) else []
-                kind = function.lower() if function in ("Counter", "Histogram") else "gauge"
-                yield f"{name}_total" if kind == "counter" else name, kind, labels, text
-            case [function, ast.Constant(str(name)), _, *_] if function and METRIC.fullmatch(name):
-                raise ValueError(f"write the help of {name} as a literal, or the manual can't list it")
-
-
-def all_metrics():
-    sources = (file.read_text() for package in PACKAGES if package.name != "tests" for file in package.rglob("*.py"))
-    return sorted(metric for source in sources if "prometheus_client" in source for metric in declared_metrics(source))
-
-
-def metrics():
-    rows = [(f"`{name}`", kind, ", ".join(labels), text) for name, kind, labels, text in all_metrics()]
-    for owner in ("vertex", "relay"):
-        own = (row for row in rows if row[0].startswith(f"`{owner}"))
-        yield table(f"A {owner}'s metrics", ["metric", "type", "labels", "meaning"], own)
-
-
-def alerts():
-    def row(rule):
-        texts = rule["annotations"]
-        meaning = re.sub(r"\{\{ \$labels\.(\w+) \}\}", lambda label: f"*{label[1].upper()}*", texts["summary"])
-        return f"`{rule['alert']}`", rule.get("for", ""), meaning, f"{texts['description']} See {texts['manual']}."
-
-    rules = sorted(shipped.ALERTS.values(), key=lambda rule: rule["labels"]["severity"])
-    for severity, members in groupby(rules, lambda rule: rule["labels"]["severity"]):
-        yield table(f"Severity `{severity}`", ["alert", "after", "meaning", "what to do"], map(row, members))
-
-
-TABLES = {"settings.md": settings, "errors.md": errors, "metrics.md": metrics, "alerts.md": alerts}
+TABLES = {"settings.md": settings, "errors.md": errors}
 
 
 def generated(name):

@@ -70,8 +70,7 @@ def test_each_shown_default_can_be_typed_and_means_the_default() -> None:
 
 
 def test_every_table_is_listed_with_the_time_of_its_deletion() -> None:
-    section = text("docs/reference/retention.md")
-    rows = [line.split("|")[1] for line in section.splitlines() if line.startswith("| `")]
+    rows = re.findall(r"^\* ([^:]+):", text("keys/retention.py"), re.MULTILINE)
     listed = [name for row in rows for name in re.findall(r"`(\w+)`", row)]
     tables = {model._meta.db_table for model in apps.get_models(include_auto_created=True)}
     assert sorted(listed) == sorted(tables)

@@ -1,11 +1,10 @@
-"""Tests that rules, dashboard and documentation agree with the metrics of running vertices and their relay."""
+"""Tests that the rules and the dashboard agree with the metrics of running vertices and their relay."""
 
 import re
 
 import pytest
 
 from cluster.peers import VertexShare
-from tests.house.reference import METRIC, all_metrics
 from tests.monitoring import shipped
 from tests.monitoring.prometheus import Prometheus
 from tests.vertices.outside import Caller, until
@@ -75,7 +74,8 @@ def test_no_label_names_a_key_or_an_address(prometheus: Prometheus) -> None:
     assert [value for value in values if IDENTIFIER.search(value)] == []
 
 
-def test_documentation_lists_exactly_the_metrics_that_exist(prometheus: Prometheus) -> None:
-    scraped = {name: each for name, [each, *_] in prometheus.get("/metadata").items() if METRIC.fullmatch(name)}
-    documented = {name: (kind, text) for name, kind, _, text in all_metrics()}
-    assert documented == {name: (each["type"], each["help"]) for name, each in scraped.items()}
+def test_each_metric_explains_itself(prometheus: Prometheus) -> None:
+    metadata = prometheus.get("/metadata")
+    explanations = {name: each["help"] for name, [each, *_] in metadata.items() if re.match("vertex_|relay_", name)}
+    assert {"vertex_ready", "relay_ready"} <= explanations.keys()
+    assert [name for name, text in explanations.items() if not text] == []

@@ -468,7 +468,7 @@ ENVELOPE, SEAL = 163, 28
 
 @pytest.mark.parametrize("count", [1, 15, 16, 40])
 def test_bundle_is_only_a_few_bytes_longer_than_its_items(count: int) -> None:
-    """Compare the sizes with the formula in cryptography.md, section 14."""
+    """Compare the sizes with the formula in test_sizes.py."""
     network = Network()
     run_sign(key("ABC", 2, "ecdsa"), PAIR, batch_of(*items_of("ecdsa", count)), network)
     lengths = {(frame.round, bool(frame.receiver)): len(frame.body) - ENVELOPE - SEAL for frame in network.sent}

@@ -1,6 +1,13 @@
-"""Tests that messages have the sizes that docs/internals/cryptography.md states."""
+"""The size of each protocol message. Steps are named as in docs/internals/cryptography.md.
 
-import re
+Sizes are payload bytes at t = t' = 2, without msgpack's lengths. Each further coefficient adds 98 to an opening, 96 on
+Ed25519. A `Promise` also contains the dealer's receipt, and the certificates of the key's kits. A `Part` is listed for
+one custodian. R2's messages are smaller from a party that doesn't deal or departs, and I2 sends the same two.
+
+An encoded item has L bytes: its fields, 2 to 4 bytes for each length, and 1. A bundle of k items takes at most
+k·(L + 3) + 4.
+"""
+
 from collections import defaultdict
 from pathlib import Path
 from typing import Any
@@ -16,10 +23,30 @@ from tests.mpc.transcripts import SCENARIOS, transcript
 pytestmark = pytest.mark.check
 
 PAGE = Path(__file__).parents[2] / "docs" / "internals/cryptography.md"
-ROW = re.compile(
-    r"^\| [A-Z]\d(?:, [KRS]\d)* \| `(\w+)` \| (?:all|each) \| ([\d,]+|–) \| ([\d,]+|–) \| ([\d,]+|–) \|$", re.MULTILINE
-)
 COLUMNS = ("ecdsa", "bip340", "ed25519")
+MESSAGES = {
+    "Commitment": (32, 32, 32),  # K1, S1, to all
+    "KeygenOpening": (260, 260, 256),  # K2, to all
+    "KeygenDeal": (129, 64, 64),  # K2, to each
+    "EchoedAnswer": (8_512, None, None),  # K3, R3, to each
+    "Puncturing": (6_144, None, None),  # K4, R4, to each
+    "EchoedOutcome": (None, 129, 128),  # K4, to all
+    "Outcome": (97, 97, 96),  # K4, R5, to all
+    "Promise": (32, 32, 32),  # R1, to all
+    "ReshareOpening": (260, 260, 256),  # R2, to all
+    "ReshareDeal": (129, 64, 64),  # R2, to each
+    "SignExtension": (4_720, None, None),  # S1, to each
+    "SignProduct": (44_068, None, None),  # S2, to each
+    "SignShare": (64, None, None),  # S4, to all
+    "FrostCommitment": (None, 66, 64),  # F1, to all
+    "FrostShare": (None, 64, 64),  # F2, to all
+    "ImportCommitment": (32, 32, 32),  # I1, to all
+    "ExportReady": (32, 32, 32),  # X1, to all
+    "ExportShare": (32, 32, 32),  # X2, to each
+    "Consent": (129, 129, 128),  # C1, to all
+    "Part": (18_545, 18_545, 18_544),  # C2, to each
+    "KitDigest": (32, 32, 32),  # C3, to all
+}
 Sizes = dict[str, dict[str, int]]
 
 
@@ -52,10 +79,10 @@ def sent() -> Sizes:
 
 def test_every_message_has_its_documented_size(sent: Sizes) -> None:
     stated: Sizes = {scheme: {} for scheme in COLUMNS}
-    for name, *sizes in ROW.findall(PAGE.read_text()):
+    for name, sizes in MESSAGES.items():
         for scheme, size in zip(COLUMNS, sizes, strict=True):
-            if size != "–":
-                stated[scheme][name] = int(size.replace(",", ""))
+            if size is not None:
+                stated[scheme][name] = size
     assert stated == sent
 
 

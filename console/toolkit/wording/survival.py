@@ -10,7 +10,7 @@ from reshare.ledger.survival import Condition, Survival
 _WORDS = {
     Condition.WORKS: (
         "can still sign and change its quorum",
-        "Replace the lost holder soon, with “Change quorum”.",
+        "Replace the lost holder soon, with “Request a reshare”.",
         "it could still sign and change its quorum",
     ),
     Condition.NEEDS_RESHARE: (

@@ -78,7 +78,7 @@ def test_vertex_without_its_keystore_or_database_is_replaced(reader: Reader, los
         cluster.add_vertex()
         reader.type(2)
         cluster.accept_cards("bd", "da", "db")
-    with reader.part("Move the keys"):
+    with reader.part("Reshare the keys"):
         reader.type()
     with reader.part("Finish"):
         assert_signed(reader, reader.type())

@@ -136,7 +136,7 @@ def move(reader, truth):
             reader.type(2, meanwhile=lambda: None)
             reader.type()
 
-    with reader.part("Move the keys"):
+    with reader.part("Reshare the keys"):
         assert "old backups are destroyed" in reader.type(meanwhile=decide)
     with reader.part("Finish"):
         signature = bytes.fromhex(reader.type().split()[-1])
