@@ -147,7 +147,8 @@ def _delete_api_keys(now: datetime) -> int:
     """
     old = now - timedelta(seconds=settings.VERTEX_OPERATION_LIFE)
     ended = ApiKey.objects.filter(Q(revoked_at__lt=old) | Q(expires_at__lt=old), issued_to__startswith=MADE_WITH)
-    found = list(ended.order_by("created_at")[:BATCH])
+    pending = Operation.objects.filter(token=OuterRef("public_id"), state=Operation.State.PENDING)
+    found = list(ended.exclude(Exists(pending)).order_by("created_at")[:BATCH])  # a rotation keeps such requests
     for key in found:
         with transaction.atomic():
             if key.user_id is not None:

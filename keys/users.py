@@ -230,6 +230,7 @@ def api_key_revoke(*, api_key: str, user_id: UUID | None = None, actor: str, cal
     ApiKey.objects.filter(public_id__in=revoked).update(revoked_at=timezone.now())
     ApiKey.objects.filter(public_id__in=kept).update(replaced_by=caller)
     ApiKey.objects.filter(public_id__in=ended).update(replaced_by="")
+    WebhookEndpoint.objects.filter(token__in=kept).update(token=caller)  # a webhook outlives a revoked token's row
     with audit.recorded_last():  # write events last, as signing does, to avoid deadlocks
         for public_id in sorted(revoked, key=family.index):
             audit.record(action="api_key.revoked", actor=actor, subject=public_id, data={"owner": owner})

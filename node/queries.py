@@ -6,7 +6,7 @@ import psycopg
 from django.db import OperationalError, connection
 from django.db.migrations.recorder import MigrationRecorder
 
-from audit.holdings import LONGEST_PAUSE
+from audit.holdings import LONGEST_FILE_PAUSE
 from keys.sessions.worker import MAX_PAUSE_SETTLED
 from peers import missing_shares
 from peers.parties.queries import PARTY_QUESTIONS
@@ -59,7 +59,8 @@ _WORK = {
     "peer-alarms": "SELECT FROM peers_activity WHERE unfinished > 0",
     "peer-refusals": _PEERS,
     "ledger": f"""
-        SELECT FROM audit_holding WHERE due_at <= statement_timestamp() OR due_at > now() + interval '{LONGEST_PAUSE} s'
+        SELECT FROM audit_holding WHERE due_at <= statement_timestamp()
+            OR due_at > now() + interval '{LONGEST_FILE_PAUSE.total_seconds()} s'
          UNION ALL SELECT FROM audit_kit WHERE due_at <= statement_timestamp() AND EXISTS ({_PEERS})
     """,  # noqa: S608 - all parts are constants
     "payments": "SELECT FROM wallets_payment WHERE due_at <= statement_timestamp()",

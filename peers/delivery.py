@@ -44,7 +44,8 @@ def deliver(relay: str, letterbox: str, letter: bytes) -> None:
 def _is_routine(content: Content) -> bool:
     """Return whether a letter belongs to a periodic exchange, for which no request and no challenge waits."""
     if isinstance(content, WhichParties):
-        return bool(content.cursor or content.ledger) and not (content.possession or content.share_reports)
+        is_urgent = content.possession or content.share_reports or content.without_room
+        return bool(content.cursor or content.ledger) and not is_urgent
     return isinstance(content, LedgerEvidence)
 
 

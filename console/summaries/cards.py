@@ -68,9 +68,11 @@ def renewal_summary(case: Case) -> Summary:
         ("prepared on", statement["prepared_at"]),
         ("shares may have been copied", stolen),
     ]
-    text = format_html("This vertex can't sign with {} until they accept the new card.", joined(statement["peers"]))
-    warnings = [caution(text, "Tell their operators first.")] if statement["peers"] else []
-    final = "The old card is destroyed, which can't be undone. Open requests and standing approvals with peers end."
-    shown = ["digits", "old_digits", "prepared_at", "was_stolen", "peers", "card"]
+    text = format_html(
+        "This vertex can't sign with {} until they accept the new card.", joined(statement["peer_names"])
+    )
+    warnings = [caution(text, "Tell their operators first.")] if statement["peer_names"] else []
+    final = "The old card is destroyed for good, and open requests and standing approvals with peers end."
+    shown = ["digits", "old_digits", "prepared_at", "was_stolen", "peer_names", "card"]
     ids = [("card", whole(statement["card"]))]
     return Summary("switch this vertex to its new card", final, warnings, facts, ids=ids, replaces=shown)

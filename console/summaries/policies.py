@@ -40,6 +40,8 @@ def owner_of_key_summary(case: Case) -> Summary:
     wish = format_html("give {} to the API user {} instead of {}", key_text(case), owner, former)
     final = "The owner can be changed again, but signatures it has already obtained remain valid."
     text = format_html("Whoever has an API key of {} can then sign with this key.", owner)
+    if issued := statement.get("api_keys_of_owner"):
+        text = format_html("{} They were given to: {}.", text, ", ".join(sorted(set(issued.values()))))
     warnings = [caution(text, "Check that user's API keys, and to whom they were shown.")]
     warnings += _waiver_warnings(statement)
     defaults = statement["default_policy_now"], statement["default_policy_then"]
@@ -49,6 +51,7 @@ def owner_of_key_summary(case: Case) -> Summary:
     changes = chain([Change("owner", former, owner)], policy_changes(*defaults) if any(defaults) else ())
     own_policy = (("the key's own policy", policies_text([policy])) for policy in [statement["policy"]])
     replaces = ["owner_now", "owner_then", "policy", "default_policy_now", "default_policy_then", "waiver"]
+    replaces.append("api_keys_of_owner")
     return Summary(wish, final, warnings, own_policy, replaces=replaces, changes=changes)
 
 

@@ -20,6 +20,7 @@ from keys.policies.content import content_of
 from keys.selectors import public_key_hex
 from keys.shares.generations import generations_of
 from keys.signals import owner_changed
+from keys.users import api_keys_issued
 from vertex.errors import ApiError
 
 # The refusal of a change while a request could still use the key for its former owner.
@@ -52,6 +53,7 @@ class OwnerOfKey(DecisionKind):
             "public_key": public_key_hex(share.scheme, share.public_key),
             "owner_now": former.name,
             "owner_then": owner.name,
+            "api_keys_of_owner": api_keys_issued(owner),
             "policy": content_of(share.policy) if share.policy is not None else None,
             "default_policy_now": content_of(former.default_policy) if former.default_policy is not None else None,
             "default_policy_then": content_of(owner.default_policy) if owner.default_policy is not None else None,

@@ -213,6 +213,8 @@ class BatchSerializer(RequestSerializer):
 class InBatch(RequestSerializer):
     """A request in a batch. `key_id` is required unless the batch has one."""
 
+    wide_if_omitted = ("key_id",)
+
     key_id = KeyIdField(required=False)
 
 

@@ -62,6 +62,7 @@ def without_nulls(data: Mapping[str, Any], names: Collection[str]) -> dict[str, 
 # * `harmless`: names that are ignored although they look like a known one.
 # * `references`: a field of ids whose absence takes protection away. While it is empty, no unknown field may hold an
 #   id, a list or an object.
+# * `wide_if_omitted`: fields in which null is refused here, like those of `WIDE_IF_OMITTED` everywhere.
 # * `closed`: whether every unknown field is refused, and null in a field that doesn't allow it.
 class RequestSerializer(serializers.Serializer[Any]):
     synonyms: ClassVar[Mapping[str, str]] = {}
@@ -69,6 +70,7 @@ class RequestSerializer(serializers.Serializer[Any]):
     inside: ClassVar[Mapping[str, Collection[str]]] = {}
     harmless: ClassVar[Collection[str]] = ()
     references: ClassVar[str | None] = None
+    wide_if_omitted: ClassVar[Collection[str]] = ()
     closed: ClassVar[bool] = False
 
     def to_internal_value(self, data: Any) -> Any:
@@ -203,9 +205,8 @@ class RequestSerializer(serializers.Serializer[Any]):
     @cached_property
     def _omitted_if_null(self) -> set[str]:
         """The fields in which null means omitted. One that allows null keeps it, because it can have a meaning."""
-        return {
-            name for name, field in self.fields.items() if not (field.required or field.allow_null)
-        } - WIDE_IF_OMITTED
+        optional = {name for name, field in self.fields.items() if not (field.required or field.allow_null)}
+        return optional.difference(WIDE_IF_OMITTED, self.wide_if_omitted)
 
     @cached_property
     def _unsupported(self) -> dict[str, UnsupportedField]:

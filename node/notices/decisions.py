@@ -94,7 +94,7 @@ def _names_of(subject: str) -> list[str]:
 def _may_decide(operator: Operator, agreement: Agreement) -> bool:
     """Return whether an operator can approve, or can give the second answer."""
     actor = OPERATOR + operator.username
-    if not operator.has_perm(APPROVE if agreement.people == 1 else PROPOSE):
+    if actor == agreement.first or not operator.has_perm(APPROVE if agreement.people == 1 else PROPOSE):
         return False
     if settings.VERTEX_TWO_PERSON and agreement.first is None:
         return agreement.approval_error(actor) is None

@@ -7,6 +7,7 @@ Importing a backup therefore never renames a holder: operators must first replac
 """
 
 import hmac
+import logging
 from contextlib import suppress
 from datetime import datetime
 from functools import lru_cache
@@ -32,6 +33,8 @@ from peers.parties import queries, statements
 from vertex import redis_commands
 from vertex.celery import enqueue
 from vertex.scheduling import lanes
+
+logger = logging.getLogger(__name__)
 
 _ANSWERED_WITHIN = 120  # seconds for which the parties of a question are remembered
 
@@ -131,7 +134,10 @@ def sweep() -> None:
 def which_parties_task(*peers: str) -> None:
     """Send each of these peers its next question."""
     for peer in peers:
-        lanes.run(("which parties", peer), _ask, peer)
+        try:
+            lanes.run(("which parties", peer), _ask, peer)
+        except Exception:
+            logger.exception("The question to %s has failed, and will be repeated", peer)
 
 
 def _ask(peer: str) -> None:

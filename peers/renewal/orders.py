@@ -92,7 +92,7 @@ class SwitchCard(DecisionKind):
             "old_digits": own_card().digits,
             "prepared_at": f"{renewal.prepared_at:%Y-%m-%d %H:%M} UTC",
             "was_stolen": bool(arguments["was_stolen"]),
-            "peers": sorted(Peer.objects.values_list("name", flat=True), key=str.lower),
+            "peer_names": sorted(Peer.objects.values_list("name", flat=True), key=str.lower),
         }
         return Question(statement, condition=SECRETS_CHANGED)
 

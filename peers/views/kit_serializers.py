@@ -75,6 +75,7 @@ class MakeKitsSerializer(RequestSerializer):
     """The keys that get a kit: either `key_ids` or `all_keys`."""
 
     references = "key_ids"
+    wide_if_omitted = ("custodians", "threshold")
     synonyms = {"key_ids": "keys key_id public_keys", "threshold": "m kit_threshold", "custodians": "recipients"}
     unsupported = dict.fromkeys(
         ("absent", "parties"), UnsupportedField("All holders of a key must take part in creating its kit.")

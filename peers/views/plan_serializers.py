@@ -176,6 +176,11 @@ class MoveSerializer(_TwoWays):
     with_rooms, by_names = moves.MoveSerializer, _MoveByNames
     marks = frozenset({"keys", "party_lists"})
 
+    def run_validation(self, data: Any = serializers.empty) -> Any:
+        if isinstance(data, dict) and data.get("keys", ()) is None and "from" in data and "key_ids" not in data:
+            raise serializers.ValidationError({"keys": "This field may not be null. Omit it to move all keys."})
+        return super().run_validation(data)
+
     def is_marked(self, data: dict[str, Any]) -> bool:
         keys = data.get("keys")
         means_key_ids = "from" in data and isinstance(keys, list) and any(isinstance(key, str) for key in keys)

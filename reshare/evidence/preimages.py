@@ -86,7 +86,8 @@ def store_preimage(row: Reshare, preimage: bytes) -> bool:
     if not matches_attempt(statement, row):
         return False
     with transaction.atomic():
-        known = {"digest": statement.digest, "new_gid": statement.gid_new}
+        # An aborted attempt is evaluated again, because its new shares can now be listed.
+        known = {"digest": statement.digest, "new_gid": statement.gid_new, "receipts_applied": 0}
         if not Reshare.objects.filter(id=row.id, digest=None).update(**known):
             return False
         receipts.store_statement(subject=statement.rid, digest=statement.digest, preimage=preimage)

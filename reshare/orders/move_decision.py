@@ -51,6 +51,7 @@ class MoveKeys(DecisionKind):
         keys = list(move.keys.order_by("id"))
         exported = any(key.facts["exports"] for key in keys if not key.refused)
         involved = audit.owner_actors(move.user.owner_name if move.user is not None else None)
+        involved |= moves.owner_actors(move.id)  # a key may have changed its owner since
         statement = statement_of(move, keys)
         if changed := _changed(move):
             statement[CHANGED_KEYS] = [{"key_id": key.facts["key_id"], "name": key.facts["name"]} for key in changed]

@@ -72,6 +72,7 @@ class MovedKeySerializer(RequestSerializer):
     """A key to move, and its new quorum. A vertex that joins the quorum describes the old one too."""
 
     harmless = ("name", "keygen_id")
+    wide_if_omitted = ("policies", "kits", "restored")
     unsupported = {"deletions_required": UnsupportedField("Send it with the reshare of each key, not with the move.")}
 
     key_id = KeyIdField()

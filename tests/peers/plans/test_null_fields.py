@@ -8,18 +8,21 @@ import pytest
 from keys.serializers import calls, people, policies, webhooks
 from keys.validation.requests import valid
 from peers.views import kit_serializers, plan_serializers
+from reshare.serializers.moves import MovedKeySerializer
 from vertex.errors import as_api_error
 
 ID, OTHER = str(uuid4()), str(uuid4())
 KEYGEN = {"parties": ["a", "b", "c"], "threshold": 2}
 IN_ROOM = {"key_id": ID, "room_uuid": OTHER, "num_parties": 2, "threshold": 2, "keygen_ids": ["x"]}
 MOVE = {"from": "c", "to": "d"}
+MOVED = {"key_id": ID, "keygen_ids": ["x", "y"], "new_threshold": 2}
 RESHARE = {"key_id": ID, "parties": ["a", "b"], "new_threshold": 2}
 # A serializer, a valid body, and the fields in which null must mean the same as omission.
 OMITTED: dict[str, tuple[Any, dict[str, Any], str]] = {
     "keygen by names": (plan_serializers.KeygenSerializer, KEYGEN, "room_size relay_address room_uuid key_id name"),
     "keygen in a room": (plan_serializers.KeygenSerializer, IN_ROOM, "parties name reason others_keygen_ids"),
-    "move": (plan_serializers.MoveSerializer, MOVE, "absent keys party_lists"),
+    "move": (plan_serializers.MoveSerializer, MOVE, "absent party_lists"),
+    "move of some keys": (plan_serializers.MoveSerializer, MOVE | {"key_ids": [ID]}, "keys"),
     "reshare": (plan_serializers.NewQuorumSerializer, RESHARE, "absent"),
     "batch": (calls.Ed25519BatchSerializer, {"sign_requests": [{"key_id": ID, "msg": "00"}]}, "key_id"),
     "confirmation": (people.ConfirmationSerializer, {}, "reason exports_destroyed"),
@@ -27,6 +30,10 @@ OMITTED: dict[str, tuple[Any, dict[str, Any], str]] = {
 # A serializer, a valid body, and a field whose omission would ask for more or protect less.
 REFUSED: dict[str, tuple[Any, dict[str, Any], str]] = {
     "keys of a move": (plan_serializers.MoveSerializer, MOVE, "key_ids"),
+    "keys of a move, by another name": (plan_serializers.MoveSerializer, MOVE, "keys"),
+    "key of a request in a batch": (calls.Ed25519BatchItem, {"msg": "00"}, "key_id"),
+    "rules of the old quorum": (MovedKeySerializer, MOVED, "policies"),
+    "custodians": (kit_serializers.MakeKitsSerializer, {"all_keys": True}, "custodians"),
     "keys of a kit": (kit_serializers.MakeKitsSerializer, {"all_keys": True}, "key_ids"),
     "room of a signature": (calls.Ed25519SignSerializer, {"key_id": ID, "msg": "00"}, "room_uuid"),
     "callers": (plan_serializers.NewQuorumSerializer, RESHARE, "callers"),

@@ -53,6 +53,7 @@ def test_two_operators_give_a_key_with_its_history_and_accounts_to_another_user(
         assert owner_of(share) == "former"
         page = client.get(url)
         assert "to the API user payroll instead of former" in visible(page)
+        assert "They were given to: admin." in visible(page)
         client.post(url, filled(page) | {"decision": "confirm", "reason": "agreed", "password": PASSWORD})
     assert (owner_of(share), owner_of(earlier)) == ("payroll", "payroll")
     assert as_owner.call(f"GET /keys/{share.id}").status_code == 200
@@ -121,6 +122,15 @@ def test_owner_stays_if_the_change_would_strand_or_stop_something(scene, obstacl
     with pytest.raises(ApiError, match=OBSTACLES[obstacle]):
         key_owner_set(key_id=share.id, user_id=owner.id, actor="admin")
     assert owner_of(share) == "former"
+
+
+def test_owner_stays_while_a_move_of_the_key_is_open(scene):
+    (former, as_former), owner = new_user("former"), new_user("payroll")[0]
+    share = key_of(scene, former)
+    assert as_former.call("POST /moves", {"from": "c", "to": "d"}).status_code == 202
+    scene.checked(Plan.objects.get())
+    with pytest.raises(ApiError, match="unfinished requests"):
+        key_owner_set(key_id=share.id, user_id=owner.id, actor="admin")
 
 
 def test_request_of_a_revoked_api_key_does_not_keep_the_owner(scene):

@@ -6,7 +6,7 @@ from django.db import transaction
 from keys import users
 from keys.accounts.operators import operator_disable
 from keys.accounts.tokens import principal_of
-from keys.models import WebhookDelivery
+from keys.models import ApiKey, WebhookDelivery
 from keys.notifications.webhooks.events import announce
 
 pytestmark = pytest.mark.django_db
@@ -59,6 +59,17 @@ def test_only_a_rotation_keeps_the_webhooks_of_a_revoked_key(call, revocations, 
             call(tokens[by], "delete", f"/api-keys/{tokens[revoked].partition('_')[0]}")
         assert principal_of(tokens[revoked]) is None
     assert gets_events(user.id) == is_kept
+
+
+def test_replacement_ends_a_webhook_after_the_replaced_key_is_forgotten(call):
+    user, first = users.user_create(name="service", owner=None, actor="admin")
+    second = call(first, "post", "/api-keys")["api_key"]
+    call(second, "post", "/webhooks", {"url": "https://hooks.example/x"})
+    third = call(second, "post", "/api-keys")["api_key"]
+    call(third, "delete", f"/api-keys/{second.partition('_')[0]}")
+    ApiKey.objects.exclude(revoked_at=None).delete()
+    users.api_key_revoke(api_key=third, actor="admin")
+    assert not gets_events(user.id)
 
 
 def test_disabled_operator_gets_no_more_events(call, new_operator):
