@@ -20,7 +20,7 @@ from peers.models import Peer, Plan
 from tests.audit.console import PASSWORD
 from tests.console import cases
 from tests.console.at_a import filled, operator
-from tests.console.test_menu import crawl, fill
+from tests.console.crawling import crawl, fill
 from tests.peers.made import new_keys
 from tests.peers.plans.scene import scene
 

@@ -1,27 +1,20 @@
 """Tests of the menu, of the guide for a new vertex, and that links lead to every page."""
 
 import re
-from html import unescape
-from urllib.parse import urljoin, urlsplit
 
 import pytest
 from django.contrib import admin
 from django.urls import resolve
 from django.utils import timezone
 
-from audit.models import AuditHead, Segment
 from console.toolkit.menu import TITLES
-from keys.models import ConsoleSession, KeyShare, NamedAddress, Operator, Recipient
-from keys.users import api_key_create
+from keys.models import ConsoleSession, KeyShare, Operator
 from peers.models import Peer
 from tests.audit.console import PASSWORD, client_of
-from tests.console import cases
 from tests.console.at_a import operator
-from tests.console.factories import new_delivery
+from tests.console.crawling import SIGN_IN, crawl, fill
 from tests.console.pages import visible
 from tests.console.routes import page_routes
-from tests.console.test_changes import reshare
-from tests.peers.kits.made import Run, content, real_key
 from tests.peers.plans.scene import scene
 
 __all__ = ["operator", "scene"]
@@ -40,48 +33,12 @@ RELEASED_OTHERS = """
     audit/deletion/drills audit/deletion/receipts changes keys/keyshare/*/kit keys/keyshare/kit keys/policy/*/schedule
     payments payments/* payments/all reshare/reshare/report search
 """
-SIGN_IN = {"console/login/", "console/login/passkey/"}
 
 
 def entries(answer):
     """Return the titles of the menu's entries, and of the marked ones."""
     links = re.findall(r'<a class="vx-item([^>]*)>([^<]+)', answer.text.partition("vx-account")[0])
     return [title for _, title in links], [title for rest, title in links if "aria-current" in rest]
-
-
-def fill(scene):
-    """Put a row into each list."""
-    scene.approve(kit := scene.asked(content(scene, real_key(scene, name="Reserve"))))
-    Run(scene, kit).release().finish()
-    scene.waiting("key", "joining")
-    scene.waiting("move", "staying", name="Treasury")
-    reshare(scene.key(name="Cold wallet"))
-    cases.payment(scene.key(name="Hot wallet for the daily payouts", policy=cases.policy("Limits")).share)
-    new_delivery(scene.user)
-    api_key_create(user_id=scene.user.id, actor="admin")
-    Recipient.objects.create(format="slack", name="Approvers", server="hooks.example", seq=0, next_at=timezone.now())
-    NamedAddress.objects.create(name="Payroll", address=cases.PAYEE)
-    AuditHead.objects.create(seq=1, hash=bytes(32), time=timezone.now(), statement="{}", signature=bytes(64))
-    Segment.objects.create(first=1, last=1, hash=bytes(32), file="events-1.jsonl", sha256=bytes(32))
-
-
-def crawl(client):
-    """Follow links and search forms from the first page. Return the answers by route, at most two for each."""
-    routes, found, links = page_routes() - SIGN_IN, {}, ["/console/"]
-    for link in links:
-        route = resolve(urlsplit(link).path).route
-        if route not in routes or (len(found.get(route, ())) >= 2 and "/add/?kind=" not in link):
-            continue
-        answer = client.get(link, follow=True)
-        assert answer.status_code == 200, link
-        if answer.streaming:
-            continue
-        found.setdefault(route, []).append(answer)
-        searches = [f"{each}?q=wallet" for each in re.findall(r'method="get" action="([^"]+)"', answer.text)]
-        for each in (*re.findall(r'<a [^>]*href="([^"#]+)', answer.text), *searches):
-            if (url := urljoin(link, unescape(each))).startswith("/console/") and url not in links:
-                links.append(url)
-    return found
 
 
 def test_links_reach_every_page_and_released_addresses_work(operator, scene):

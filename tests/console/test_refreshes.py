@@ -12,7 +12,7 @@ from reshare.models import Reshare
 from tests.audit.console import client_of
 from tests.console.at_a import decision_page, error_at, filled, operator, progress_text
 from tests.console.pages import visible
-from tests.console.test_changes import erase_all_but_c
+from tests.console.reshare_rows import erase_all_but_c
 from tests.peers.plans.scene import scene
 from tests.peers.plans.test_inherited_schedule import joining
 from tests.peers.plans.test_schedule import aged, back_up, refuse, started

@@ -31,7 +31,7 @@ STATEMENTS = {
     "a policy's refreshes": lambda: Policy.objects.update(refresh_every_days=None),
     "the end of a holding": lambda: Holding.objects.update(ended_at=Now()),
     "the statement that copies are destroyed": lambda: Holding.objects.update(stated_at=Now()),
-    "the loss of a holding": lambda: Holding.objects.update(lost_at=None),
+    "the write-off of a holding": lambda: Holding.objects.update(lost_at=None),
     "a ban": lambda: PairState.objects.update(banned_at=None),
     "the stop": lambda: execute("DELETE FROM keys_stop"),
     "a peer's suspension": lambda: Peer.objects.update(suspended_at=None),

@@ -312,6 +312,7 @@ FIELDS: dict[str, Any] = {
     "private_key": "11" * 32,
     "export_to": IDS[0],
     "policy_id": UUID,
+    "user_id": UUID,
     "action": "delete",
     "receipts": [],
     "name": "treasury",
@@ -350,6 +351,8 @@ def test_key_id_that_is_no_uuid_is_answered_like_an_unknown_key(
         body = {name: value for name, value in (FIELDS | {"key_id": key_id}).items() if name in declared} or None
         if path.endswith("/keygen"):  # only the way with a room names a key
             del body["parties"]
+        if path.endswith("/approve-reshare"):
+            body["keygen_ids"] = IDS
         if path.endswith("/psbt"):
             body["psbt"] = "cHNidP8A"
         if "batch" in route and "ecdsa" not in route:

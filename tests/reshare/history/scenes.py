@@ -123,3 +123,12 @@ def without_peers(sites):
 def file_to_carry(sites):
     sites.vote(rows := without_peers(sites), "ab")
     return page_at(sites, rows)
+
+
+def deal_and_name(sites, old="ab", new="ad"):
+    """Deal new shares of the existing key, and let every vertex learn the names of their holders."""
+    rows = sites.deal(new)
+    for name in {*old, *new}:
+        sites.become(name)
+        sites._learn_parties()
+    return rows

@@ -21,6 +21,7 @@ from tests.console.pages import buttons, in_sight, visible
 from tests.decided import confirm_as_policy
 from tests.reshare.console import submit_decision
 from tests.reshare.history.pages import counts, deletion_url, element, plain, reshare_url, situation
+from tests.reshare.history.scenes import deal_and_name
 from tests.reshare.ledger.checkpoints import shared_beginning
 from tests.reshare.possession.scene import age, lose_new_share, old_states, row_at
 from tests.reshare.requests import existing_request, new_quorum, request_fields
@@ -28,19 +29,11 @@ from tests.reshare.requests import existing_request, new_quorum, request_fields
 pytestmark = pytest.mark.long
 
 
-def deal(sites, old="ab", new="ad"):
-    rows = sites.deal(new)
-    for name in {*old, *new}:
-        sites.become(name)
-        sites._learn_parties()
-    return rows
-
-
 @shared_beginning
 def deal_after_backup(sites):
     sites.generate("ab")
     sites.back_up("a")
-    return deal(sites)
+    return deal_and_name(sites)
 
 
 @pytest.fixture
@@ -143,7 +136,7 @@ def test_lost_share_is_never_shown_as_stored_and_the_page_says_how_to_start_agai
 
 def test_page_about_a_lost_share_says_which_rejection_aborts_the_reshare(sites):
     sites.generate("abc")
-    rows = deal(sites, "abc", "abd")
+    rows = deal_and_name(sites, "abc", "abd")
     lose_new_share(sites, rows, "d")
     sites.run()
     assert situation(page := look(sites)).startswith("The new share at d is lost")
@@ -156,7 +149,7 @@ def test_page_about_a_lost_share_says_which_rejection_aborts_the_reshare(sites):
 @pytest.mark.check
 def test_warning_to_record_a_silent_old_holder_before_rejecting_is_not_folded_away(sites):
     sites.generate("ab")
-    deal(sites, new="abd")
+    deal_and_name(sites, new="abd")
     assert "record it as lost" not in in_sight(look(sites))
     age(sites)
     sites.down.add("b")
@@ -168,7 +161,7 @@ def test_warning_to_record_a_silent_old_holder_before_rejecting_is_not_folded_aw
 
 def test_held_erasure_has_no_deadline_and_cannot_be_rejected(sites):
     sites.generate("abc")
-    rows = deal(sites, "abc")
+    rows = deal_and_name(sites, "abc")
     sites.vote(rows, "b")
     sites.down = set("abd")
     sites.vote(rows, "c", confirm_as_policy)
@@ -191,7 +184,7 @@ def test_page_of_a_reshare_whose_room_is_not_full_links_to_its_cancellation(site
 
 def test_key_page_names_the_holder_whose_present_share_is_missing(sites):
     sites.generate("abc")
-    rows = deal(sites, "abc", "abd")
+    rows = deal_and_name(sites, "abc", "abd")
     sites.vote(rows, "ab")
     sites.become("a")
     sites._learn_parties()

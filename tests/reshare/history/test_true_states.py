@@ -13,7 +13,7 @@ from reshare.status.observing import situation_of
 from tests.console.pages import visible
 from tests.decided import abort, confirm
 from tests.reshare.history.pages import deletion_url, element, reshare_url, situation
-from tests.reshare.history.test_held_pages import deal
+from tests.reshare.history.scenes import deal_and_name
 from tests.reshare.ledger.checkpoints import shared_beginning
 from tests.reshare.possession.scene import age, deletion_at, row_at
 from vertex.errors import ApiError
@@ -25,7 +25,7 @@ LISTS = ("/console/", "/console/changes/")
 @shared_beginning
 def replace_c(sites):
     sites.generate("abc")
-    return deal(sites, "abc", "abd")
+    return deal_and_name(sites, "abc", "abd")
 
 
 @pytest.fixture

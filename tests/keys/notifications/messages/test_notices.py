@@ -261,7 +261,8 @@ def test_each_kind_of_decision_names_its_key_but_no_account_or_amount(operators,
     assert texts["cancel_payment"].endswith(f"Cancel the payment (“{key.title}”).")
     about_no_key = "api_key operator_groups peer peers policy_of_user refresh_schedule remove_passkeys remove_rule"
     unnamed = {kind for kind, text in texts.items() if key.title not in text}
-    assert unnamed == {*about_no_key.split(), "renewal", "resume_peer", "resume_receipts", "start", "token_decimals"}
+    about_vertex = "accept_unrecoverable automatic_backups keystore_uncopied renewal start"
+    assert unnamed == {*f"{about_no_key} {about_vertex} resume_peer resume_receipts token_decimals".split()}
 
 
 def test_alarm_about_old_shares_names_the_key_and_the_companies(monkeypatch):
