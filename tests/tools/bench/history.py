@@ -34,7 +34,7 @@ def idle(earlier: Side, now: Side) -> Iterator[Figure]:
 def aborts(earlier: Side, now: Side) -> Iterator[Figure]:
     """Yield the cost of the last of many aborts of one key, and of the next reshare, relative to a new key's."""
     loads = _idle_loads(earlier, now)
-    for name, side, count in ("earlier", earlier, EARLIER_ABORTS), ("now", now, ABORTS):
+    for name, side, count in ("now", now, ABORTS), ("earlier", earlier, EARLIER_ABORTS):
         say(f"{name}: {count} aborts")
         fresh, aged, costs = _new_key(side), _new_key(side), list[Usage]()
         time.sleep(FOLLOW_UP)
