@@ -88,13 +88,26 @@ def test_only_a_later_statement_of_the_partys_own_vertex_counts(scene, sender, l
     assert PeerParty.objects.get(party=party).callers == scene.vertices("c" if counts else "a")
 
 
-def test_question_is_repeated_more_rarely_while_a_peer_writes_but_does_not_answer(scene):
+@pytest.fixture
+def unasked(scene):
+    """A key about which the peers, who have just written, have not answered for an hour. Return that time."""
     scene.key()
-    now, times = timezone.now(), []
-    KeyShare.objects.update(activated_at=now - timedelta(hours=1))
-    Peer.objects.update(created_at=now - timedelta(days=1), letterbox=Cast("id", CharField()))
-    Activity.objects.update(last_contact=now, named_until=None)
-    for ask_at in (None, now - timedelta(hours=1)):
+    since = timezone.now() - timedelta(hours=1)
+    KeyShare.objects.update(activated_at=since)
+    Peer.objects.update(created_at=since, letterbox=Cast("id", CharField()))
+    Activity.objects.update(last_contact=timezone.now(), named_until=None, ask_at=None)
+    return since
+
+
+def test_one_task_asks_all_peers(unasked, monkeypatch):
+    monkeypatch.setattr(exchange, "enqueue", enqueue := Mock())
+    exchange.sweep()
+    assert [sorted(call.args[1:]) for call in enqueue.call_args_list] == [["b", "c", "d"]]
+
+
+def test_question_is_repeated_more_rarely_while_a_peer_writes_but_does_not_answer(unasked):
+    times = []
+    for ask_at in (None, unasked):
         Activity.objects.update(ask_at=ask_at)
         assert "b" in queries.take_peers_to_ask()
         times.append(Activity.objects.get(peer__name="b").ask_at)
