@@ -21,6 +21,7 @@ WAITING, DUE = 50, 6  # keys
 RESHARES = 5
 WINDOW = 60.0  # seconds in which a load is measured
 FOLLOW_UP = 16.0  # seconds after a reshare's end in which its follow-up tasks and letters count too
+RESTED_AFTER = 60.0  # seconds until holders answer at once again, because quick aborts reach their limit on answers
 DUE_IN, DUE_EVERY = 20.0, 10.0  # seconds until the first deadline, and between two
 
 
@@ -42,7 +43,9 @@ def aborts(earlier: Side, now: Side) -> Iterator[Figure]:
             side.deal(fresh)
             side.complete(fresh)
         for number in range(1, count + 1):
-            with _counted(side, loads[side], costs, follow_up=FOLLOW_UP if number in (1, count - 1, count) else 0):
+            if number == count:
+                time.sleep(RESTED_AFTER)
+            with _counted(side, loads[side], costs, follow_up=FOLLOW_UP if number in (1, count) else 0):
                 side.deal(aged)
                 side.abort(aged)
         with _counted(side, loads[side], costs):
