@@ -142,7 +142,8 @@ def _plan_polls(quiet: Sequence[Reshare], changed: Sequence[Reshare], now: datet
 def _set_session_polls(rows: Sequence[Reshare], at: datetime) -> None:
     """Set `poll_at` of these attempts' sessions, unless they have got news or a worker since."""
     if rows:
-        parked = ProtocolSession.objects.filter(id__in=[row.session_id for row in rows], lease_until=None, woken=False)
+        ids = [row.session_id for row in rows if row.session_id is not None]
+        parked = ProtocolSession.objects.filter(id__in=ids, lease_until=None, woken=False)
         with transaction.atomic():
             free = parked.select_for_update(skip_locked=True, no_key=True).values("id")
             ProtocolSession.objects.filter(id__in=free).update(poll_at=at)

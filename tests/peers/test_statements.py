@@ -102,7 +102,7 @@ def unasked(scene):
 def test_one_task_asks_all_peers(unasked, monkeypatch):
     monkeypatch.setattr(exchange, "enqueue", enqueue := Mock())
     exchange.sweep()
-    assert [sorted(call.args[1:]) for call in enqueue.call_args_list] == [["b", "c", "d"]]
+    assert [sorted(call.args[1:]) for call in enqueue.call_args_list] == [["b", "c", "d", "e"]]
 
 
 def test_question_is_repeated_more_rarely_while_a_peer_writes_but_does_not_answer(unasked):
