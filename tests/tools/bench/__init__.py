@@ -7,6 +7,7 @@
 * ``peers`` compares signatures through one vertex with those in a room. It signs ``payments``.
 * ``burst`` measures an overloaded vertex.
 * ``plans``, ``large_move``, ``throttled`` and ``starved`` measure ``bulk_moves``.
+* ``backups`` compares refreshes with and without automatic backups.
 * ``processes`` reads CPU time and memory.
 * ``deadline`` measures the clean-up of a move that nobody confirms.
 * ``compare`` is a program of its own, which compares two ``sides``: a signature, or the costs of a ``history``.

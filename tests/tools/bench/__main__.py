@@ -11,6 +11,7 @@ from typing import Any, cast
 from cluster.cluster import UNLIMITED, Cluster
 from cluster.vertex import WorkerMode
 from tests.tools.bench import (
+    backups,
     burst,
     cpu,
     deadline,
@@ -38,6 +39,7 @@ from vertex.supervisor import overwriting_allocator
 # `make bench` runs `cpu`, `rest` and these parts. They share a cluster, so those that introduce peers come last.
 HEADLINE: dict[str, Any] = {"service": service, "reshare": reshare, "peers": peers, "burst": burst, "pause": pause}
 BY_NAME: dict[str, Any] = {
+    "backups": backups,
     "deadline": deadline,
     "delay": delay,
     "erasure": erasure,
