@@ -13,7 +13,6 @@ from django.db import transaction
 from django.utils import timezone
 
 from audit import services as audit
-from audit.heads import RENEWED
 from keys import vertex_identity
 from keys.cards.signed import digits_of
 from keys.erasures.queries import record_erasure
@@ -84,4 +83,4 @@ def _store_last_switch() -> None:
     identity_renewed.send(sender=Node, switch=switch, previous_pem=node.public_pem)
     data = {"public_key": switch.key.public_pem, "previous_key": node.public_pem, "was_stolen": switch.was_stolen}
     data["digits"] = digits_of(switch.key.public_pem)
-    audit.record(action=RENEWED, actor=switch.actor, subject=settings.VERTEX_NAME, data=data)
+    audit.record(action="node.renewed", actor=switch.actor, subject=settings.VERTEX_NAME, data=data)

@@ -123,7 +123,8 @@ def assert_refused(err_type: str, deletion: Deletion) -> Iterator[None]:
         pytest.param(None, "operator:olga", "operator:anna", "confirmed", id="operator, then approver"),
         pytest.param(None, "operator:anna", "operator:arno", "confirmed", id="approver, then approver"),
         pytest.param("olga", "operator:olga", "operator:anna", "confirmed", id="the owner may propose"),
-        pytest.param(None, "operator:anna", "operator:anna", "refused", id="the same operator twice"),
+        pytest.param(None, "operator:olga", "operator:olga", "refused", id="the same operator twice"),
+        pytest.param(None, "operator:anna", "operator:anna", "pending", id="the same approver twice"),
         pytest.param(None, "operator:olga", "operator:otto", "refused", id="the second operator may not approve"),
         pytest.param("anna", "operator:olga", "operator:anna", "refused", id="the owner may not approve"),
         pytest.param(None, "operator:olga", "operator:vera", "refused", id="viewer may not approve"),
@@ -143,6 +144,9 @@ def test_deletion_needs_a_second_operator_who_may_approve(
         assert (decided.state, decided.decided_by) == ("confirmed", second)
         assert actions() == ["decision.proposed", "decision.taken", "deletion.confirmed"]
         assert Event.objects.get(action="deletion.confirmed").data["proposed_by"] == first
+    elif outcome == "pending":  # she has no password, so her first answer only counts as a proposal
+        again = confirm(deletion, second)
+        assert (again.state, proposed_by(deletion), again.decided_by) == ("pending", first, None)
     else:
         with assert_refused("policy_validation_failed", deletion):
             confirm(deletion, second)

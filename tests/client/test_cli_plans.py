@@ -37,6 +37,7 @@ def vertex(*states: Any, answer: Any = None, **more: Any) -> dict[str, Any]:
     """Return the answers of a vertex that accepts every request. Its operation goes through these states."""
     routes = dict.fromkeys(("/ecdsa/keygen", "/ecdsa/refresh", "/ecdsa/reshare", "/moves"), answer or accepted())
     routes |= {"/card": {"card": "", "name": "alpha", "digits": ""}, "/peers": {"results": [PEER]}}
+    routes["/peers/c"] = PEER | {"name": "c"}
     return with_a_key() | routes | {"/operations/O": list(states or [DONE])} | more
 
 
@@ -209,7 +210,7 @@ def test_failed_request_names_the_vertex(
 def test_move_is_continued_and_watched_with_one_token(words: list[str], token: str, run: Any) -> None:
     waiting = planned_move("deciding", "waiting", here="waiting", vertices=outcomes(d="paused"))
     routes = {"/moves/m": [waiting, waiting, planned_move("done", "moved")], "/moves/m/continue": waiting}
-    cluster = Cluster(a={}, b=routes)
+    cluster = Cluster(a={}, b=routes | {"/peers/c": PEER | {"name": "c"}})
     ran = run(cluster, "continue", "M", "--absent", "a", "c", "--at", "b", *words)
     assert (ran.exit_code, ran.stdout, cluster.memories["b"].bodies) == (0, "keys: 1 moved\n", [{"absent": ["a", "c"]}])
     assert ran.stderr.startswith("waiting for the operators of d to resume; this vertex's decision own\n")

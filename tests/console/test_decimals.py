@@ -7,7 +7,7 @@ import pytest
 from audit import services as audit
 from audit.models import Decision
 from audit.services.decisions import DECISION_KINDS
-from console.toolkit.wording.day_totals import totals_of_move
+from console.toolkit.wording.day_totals import RuledKey, totals_of_move
 from console.toolkit.wording.rules import rule_sentences
 from keys.address_book.services import address_add, address_remove
 from keys.models import KeyShare, NamedAddress
@@ -93,7 +93,8 @@ def test_limit_is_in_smallest_units_until_two_agree(decimals: int | None, confir
     sentence = rule_sentences("transfers", parameters)[0]
     assert (f"at most {words} a day" in sentence, "not confirmed" in sentence) == (True, not confirmed)
     policy = {"rules": [{"name": "r", "kind": "transfers", "parameters": parameters}]}
-    [totals] = totals_of_move([policy], keys=1, before=(3, 2), that_day=(4, 2), afterwards=(3, 2))
+    keys = [RuledKey("ecdsa", [policy])]
+    [totals] = totals_of_move([policy], keys=keys, before=(3, 2), that_day=(4, 2), afterwards=(3, 2))
     assert f"if each signs up to {words} of the token {USDC}" in totals.label
 
 
