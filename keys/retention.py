@@ -56,9 +56,10 @@ from django.db.models import Exists, Model, OuterRef, Q, QuerySet
 
 from audit.models import Decision
 from keys import clock
+from keys.accounts.issued import MADE_WITH
 from keys.accounts.queries import lock_api_keys_of
 from keys.models import ApiKey, CountedRequest, Message, Operation, ProtocolSession, RuleCount, UsedSid, WebhookDelivery
-from keys.users import MADE_WITH, lock_against_releases
+from keys.users import lock_against_releases
 
 BATCH = 200  # maximum number of rows of each kind that one sweep deletes
 MESSAGE_LIFE = timedelta(days=30)  # of mail and chat messages, sent or not

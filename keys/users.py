@@ -18,6 +18,7 @@ from audit import services as audit
 from audit.models import Decision
 from audit.services import DecisionKind, OperatorAnswer, Question
 from keys import clock
+from keys.accounts.issued import MADE_WITH
 from keys.accounts.queries import lock_api_keys_of
 from keys.accounts.tokens import token_digest
 from keys.models import ApiKey, ApiUser, KeyShare, Operation, Operator, WebhookEndpoint
@@ -29,21 +30,8 @@ from keys.validation.name_forms import insert_named, shortened
 from vertex.errors import ApiError, get_or_refuse
 from vertex.locks import locked_fairly
 
-MADE_WITH = "key:"  # prefix of `ApiKey.issued_to` if the key was made with another API key
 MAX_OWN_KEYS = 1000  # maximum number of API keys that a user has made, including revoked ones until they are deleted
 _GONE = (KeyShare.State.ERASED, KeyShare.State.DISCARDED)
-
-
-def api_keys_issued(user: ApiUser) -> dict[str, str]:
-    """Return the actor that was given each of a user's API keys, by the API key's public part.
-
-    Revoked ones count while the user has a valid one, which may have been made with them. Such further API keys are
-    listed only if their maker was deleted.
-    """
-    keys = list(user.api_keys.values_list("public_id", "issued_to", "revoked_at"))
-    makers = {MADE_WITH + public_id for public_id, _, _ in keys}
-    has_valid = any(revoked_at is None for _, _, revoked_at in keys)
-    return {public_id: issued_to for public_id, issued_to, _ in keys if has_valid and issued_to not in makers}
 
 
 @transaction.atomic

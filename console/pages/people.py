@@ -24,6 +24,7 @@ from console.toolkit.forms.middleware import mark_as_done
 from console.toolkit.lists.admins import ReadOnlyAdmin
 from console.toolkit.wording.labels import badge, counted
 from keys import users
+from keys.accounts.issued import MADE_WITH
 from keys.accounts.operators import OperatorGroups, RemovePasskeys, api_keys_seen_by, operator_disable
 from keys.accounts.sessions import session_end
 from keys.models import ApiKey, ApiUser, ConsoleSession, Operator
@@ -361,8 +362,8 @@ class ApiKeyAdmin(ReadOnlyAdmin):
 
     @display(description="shown to", ordering="issued_to")
     def shown_to(self, key: ApiKey) -> str:
-        if key.issued_to.startswith(users.MADE_WITH):
-            return f"the holder of {key.issued_to.removeprefix(users.MADE_WITH)}"
+        if key.issued_to.startswith(MADE_WITH):
+            return f"the holder of {key.issued_to.removeprefix(MADE_WITH)}"
         return "the admin token" if key.issued_to == "admin" else key.issued_to.removeprefix(OPERATOR)
 
     @display(description="state")

@@ -11,6 +11,7 @@ from django.db.models import Q, QuerySet
 
 from audit.models import Decision
 from audit.services import DecisionKind, Question, owner_actors
+from keys.accounts.issued import api_keys_issued
 from keys.models import ApiUser, KeyShare, ProtocolSession
 from keys.policies.admission import check_new_owner
 from keys.policies.attaching import apply_policy
@@ -20,7 +21,6 @@ from keys.policies.content import content_of
 from keys.selectors import public_key_hex
 from keys.shares.generations import generations_of
 from keys.signals import owner_changed
-from keys.users import api_keys_issued
 from vertex.errors import ApiError
 
 # The refusal of a change while a request could still use the key for its former owner.

@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from keys.accounts.issued import api_keys_issued
 from keys.models import ApiUser, Policy, Rule
 from keys.policies.admission import check_rules_of_new_key
 from keys.policies.callers import effective_callers, judges_content, lock_callers
@@ -15,7 +16,7 @@ from keys.policies.changes import lock_policy
 from keys.policies.content import content_of
 from keys.policies.received_rules import policy_with_rules, shared_rules, why_unusable, without_rules
 from keys.policies.schedules import shortest
-from keys.users import api_keys_issued, user_without_key
+from keys.users import user_without_key
 from keys.validation.name_forms import shortened
 from peers.plans.facts import passed_on, title_of
 from peers.plans.grants import Policies, access_of, any_judges

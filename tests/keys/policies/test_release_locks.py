@@ -7,13 +7,14 @@ from django.db import OperationalError, connection, transaction
 from django.utils import timezone
 
 from keys import retention
+from keys.accounts.issued import MADE_WITH
 from keys.calls.caller import guard_token_later
 from keys.models import ApiKey, ApiUser, KeyShare, PartyIdentity, Policy
 from keys.policies import attaching
 from keys.policies.callers import remove_caller
 from keys.policies.changes import lock_policy
 from keys.policies.check import policy_check, use_permits
-from keys.users import MADE_WITH, api_key_revoke
+from keys.users import api_key_revoke
 from peers.services.suspending import peer_suspend
 from peers.signing.queries import guard_peer_later
 from tests.keys.policed import SIGN, key, policy_of, rule
