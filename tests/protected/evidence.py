@@ -8,7 +8,7 @@ import msgspec
 from django.core.files.uploadedfile import SimpleUploadedFile
 
 from audit import declarations
-from audit.declarations import Declaration
+from audit.declarations import AUTOMATIC, Declaration, FileState, FileStatement
 from keys import clock
 from keys.models import KeyShare, Receipt
 from keys.receipts import signed
@@ -27,7 +27,9 @@ def declared(identity, gid, **fields):
     """Return a declaration of each kind that replaces all stored ones."""
     now = int(clock.now().timestamp())
     about = {"party": identity.public, "gid": gid, "since": now, "serial": 1000 * (now + 3600)}
-    made = (Declaration(kind=kind, **about, **fields) for kind in get_args(declarations.Kind))
+    statements = {AUTOMATIC: FileStatement(FileState.DELETED if "destroyed_at" in fields else FileState.READABLE)}
+    kinds = get_args(declarations.Kind)
+    made = (Declaration(kind=kind, file=statements.get(kind), **about, **fields) for kind in kinds)
     return [declarations.issue(identity, each) for each in made]
 
 

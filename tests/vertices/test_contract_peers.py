@@ -26,6 +26,8 @@ def test_peer_is_accepted_suspended_resumed_and_removed(cluster: Cluster) -> Non
     assert peer in user.ok("GET /peers")["results"]
 
     assert admin.ok(f"POST /peers/{name}/suspend", {})["state"] == "suspended"
-    assert admin.ok(f"POST /peers/{name}/resume", {}) == user.ok(f"GET /peers/{name}") == peer
+    assert admin.ok(f"POST /peers/{name}/resume", {}) == peer
+    shown = user.ok(f"GET /peers/{name}")
+    assert (shown.pop("remaining")["is_final"], shown) == (False, peer)
     assert admin.ok(f"DELETE /peers/{name}") == {}
     assert user.call(f"GET /peers/{name}").error == (404, "not_found")

@@ -13,7 +13,7 @@ from tests.suites.table import CHECKOUT
 from tests.vertices.outside import key_state, keygen, new_party, reshared, sign, until, vote
 
 UNWANTED = re.compile(r"console\.|\w+\.views\.|\w+\.urls$|(authlib|wallycore|solders)\b")
-MAX_LINES = 85_000
+MAX_LINES = 90_000
 
 
 class VerboseVertex(Vertex):

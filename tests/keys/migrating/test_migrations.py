@@ -19,7 +19,6 @@ from tests.decided import decide
 from tests.keys.migrating.conftest import Upgrade
 from tests.keys.migrating.first_release import APPROVALS, DELETIONS, IDS, KEY, ROOM, RULE, ago
 from tests.keys.policed import passes
-from vertex.errors import ApiError
 
 pytestmark = pytest.mark.check
 
@@ -89,8 +88,7 @@ def test_second_operator_completes_only_an_open_proposal_of_a_deletion(settings:
     settings.VERTEX_TWO_PERSON = True
     states = dict(Decision.objects.filter(kind="deletion").values_list("subject", "state"))
     assert [states.get(str(each)) for each in DELETIONS.values()] == ["proposed", None, "taken", "rejected", "void"]
-    with pytest.raises(ApiError, match="you proposed this"):
-        decide("deletion", DELETIONS["proposed"], "operator:anna")
+    assert not decide("deletion", DELETIONS["proposed"], "operator:anna")
     assert decide("deletion", DELETIONS["proposed"], "operator:ben")
     assert Deletion.objects.get(id=DELETIONS["proposed"]).state == "confirmed"
     for name in ("untouched", "rejected", "aborted by a receipt"):

@@ -240,7 +240,9 @@ def test_stray_unsigned_receipt_delays_nothing(sites):
 
 
 @pytest.mark.parametrize("is_replaced_first", [True, False])
-def test_replaced_card_signs_only_for_attempts_that_began_before(sites, is_replaced_first):
+def test_replaced_card_signs_only_for_attempts_that_began_before(sites, monkeypatch, is_replaced_first):
+    # Otherwise b would not even deal to the party of a replaced card.
+    monkeypatch.setattr("reshare.protocol.recipients.impostors_among", lambda row, promises: [])
     sites.generate("ab")
     a = sites.at("a")
     digits = signer_of(parse_unverified(bytes(Receipt.objects.filter(party=a.identity).first().encoded)))
