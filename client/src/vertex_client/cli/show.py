@@ -235,7 +235,7 @@ def follow_progress(
 
 
 def remaining_lines(peer: Peer) -> list[str]:
-    """Return the lines about what a company can still do. A vertex of an earlier release doesn't say."""
+    """Return the lines about what a company can still do, or none if the answer has no such list."""
     if (remaining := peer.remaining) is None:
         return []
     lines = [remaining.summary if remaining.is_final else f"{peer.name} still has:"]
