@@ -13,7 +13,9 @@ custodian's pieces and drills. `custodian-1-encrypted.txt` is that custodian's k
 chain code and passphrase are in `tests/vertex/kits/offline.py`.
 
 `keystores/tpm.json` has the files of a keystore with a TPM root key, the contents of the TPM's indices, and three
-sealed shares. `keystores/journal-0.7.0.json` has unsealed journal entries.
+sealed shares. `keystores/journal-*.json` have unsealed journal entries.
+
+`backups/` has the backup directories of both holders of a key, the list of a's shares, and the backup key.
 
 The secrets in them were made for these tests and protect nothing.
 """

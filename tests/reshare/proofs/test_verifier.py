@@ -169,3 +169,17 @@ def test_bad_input_gets_its_cause(run, case, monkeypatch):
     given, status, cause = BAD[case]
     code, printed = run(**given)
     assert (code, cause in printed) == (status, True), printed
+
+
+def test_stored_proof_of_a_period_keeps_its_theft_refusal_and_automatic_backups(run):
+    code, printed = run(
+        (STORED / "moves-2-write-offs.jsonl").read_text(), [(STORED / "cards-2-write-offs.txt").read_text()]
+    )
+    assert (code, printed.startswith("Old shares: 1 of 1 keys are NOT settled")) == (1, True)
+    assert re.search(r"\n  a +thief's copy of a share .*\[recorded as stolen ", printed)
+    assert re.findall(r"\n  \[c\] +(automatic backup|old share) .*\[recorded as refused", printed) == [
+        "automatic backup",
+        "old share",
+    ]
+    assert re.findall(r"\n  (\w) +automatic backup +fa9fbc12c02e +2027", printed) == ["a", "b"]
+    assert "2 [a, b], 2 needed" in printed

@@ -13,6 +13,7 @@ from keys.exports.backup import backup_of, seal_to_backup_key
 from keys.models import KeyShare
 from mpc.wire import encode
 from tests.backups import new_backup_key
+from tests.keys.corpus import HERE
 from tests.vertex.kits.offline import MACHINE, refusal, run, to
 from vertex.kits import backups
 from vertex.kits.backup_container import BACKUP, parse_content
@@ -99,3 +100,13 @@ def test_damaged_file_costs_only_its_own_key(shares):
     assert "only 1 of 2 keys were written" in refusal("recover-backups", "sealed", "--key", MACHINE, "--out=out")
     written = json.loads(Path("out", bytes(shares[2].public_key).hex(), "key.json").read_text())
     assert written["chain_code"] == bytes(shares[2].chain_code).hex()
+
+
+def test_stored_directories_pass_their_check_and_recover_the_key(tmp_path, monkeypatch):
+    monkeypatch.chdir(shutil.copytree(HERE / "backups", tmp_path / "backups"))
+    checked = run("check-directory", "a", "--backup-key=backup-key.txt", "--list=list-a.json")
+    assert checked == "All 1 shares that a had on 2027-01-09 16:55 UTC have a valid file.\n"
+    for name in "ab":
+        run("open-backup", name, "--backup-key=backup-key.txt", *to(), f"--out=sealed-{name}")
+    recovered = run("recover-backups", "sealed-a", "sealed-b", "--key", MACHINE, "--out=out")
+    assert "a8611cc543765a1e7cb99974a6fabe696834096a12dc02fadb7074304581b7e8" in recovered
