@@ -98,4 +98,4 @@ def test_each_key_adds_only_its_own_limit_and_only_if_it_can_pay(scene, operator
     limited = policy_of(rule("transfers", "daily", **transfers({1: 10})["parameters"]))
     keys = [scene.key(policy=limited), scene.key(), scene.key(policy=limited, scheme="ed25519")]
     text = in_sight(operator.get(decision_page(scene.asked(scene.content("move", "abc", "abd", keys)))))
-    assert "on Ethereum (chain 1) 15 ETH 15 ETH, but 20 ETH" in text
+    assert "on Ethereum (chain 1), not counting 1 key without this limit 15 ETH 15 ETH, but 20 ETH" in text

@@ -60,7 +60,8 @@ def totals_of_move(
 ) -> Iterator[Change]:
     """Yield the total of each daily limit in a statement's policies. Each pair has holders and threshold.
 
-    A limit counts for those of the `keys` that have it, and that can pay its asset.
+    A limit counts for those of the `keys` that have it, and that can pay its asset. A row says so if other keys can
+    pay that asset too, because they may have no limit at all.
     """
     limits = _limits(policies)
     limited = _keys_by_limit(keys) if limits else Counter()
@@ -74,6 +75,8 @@ def totals_of_move(
             label += f" for each of {counters} {'shared limits' if limit.is_shared else 'keys'}"
         elif limit.is_shared:
             label += " for all keys that share this limit"
+        if others := len([key for key in keys if key.scheme in limit.schemes]) - limited[limit]:
+            label += f", not counting {counted(others, 'key')} without this limit"
         yield Change(label, old, new if first_day == new else f"{new}, but {first_day} on the day of the reshare")
     if len(limits) > _LISTED:
         label = f"{counted(len(limits) - _LISTED, 'more daily limit')}, which may be higher"
