@@ -59,7 +59,8 @@ class KeyInPeriod(Struct, frozen=True):
 
     `longest_seconds` is the greatest age that one of its shares reached in the period. The other fields are about the
     present: `threshold` is None if the writer no longer holds the key, `backups` has the name of each holder with a
-    usable one, and `old_entries` counts the ledger's old shares, old backups and whole keys.
+    usable one, and `old_entries` counts the ledger's old shares, old backups and whole keys, and the erased shares with
+    which copies of keystores could sign. `stolen` and `missing` count current shares.
     """
 
     public_key: Hex
@@ -70,6 +71,8 @@ class KeyInPeriod(Struct, frozen=True):
     backups: list[str]
     has_drilled_kit: bool
     old_entries: _Count
+    stolen: _Count
+    missing: _Count
 
 
 class Start(_Line, frozen=True, tag="start", omit_defaults=True):

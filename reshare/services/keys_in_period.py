@@ -6,6 +6,7 @@ from datetime import datetime
 
 from django.db.models import Q
 
+from audit.models import Holding
 from keys import clock
 from keys.models import ApiUser, KeyShare
 from keys.selectors import public_key_hex
@@ -26,17 +27,18 @@ def keys_in_period(first: datetime | None, after: datetime | None, user: ApiUser
     by_key = defaultdict[str, dict[bytes, KeyShare]](dict)
     for share in shares.order_by("activated_at"):  # this vertex may have several shares of one generation
         by_key[public_key_hex(share.scheme, share.public_key) or ""].setdefault(bytes(share.gid or b""), share)
-    present = _present_ledgers([share for generations in by_key.values() for share in generations.values()], user)
+    ledgers = _ledgers([share for generations in by_key.values() for share in generations.values()], user)
     return [
-        _key(public_key, list(generations.values()), present.get(public_key), first, end)
+        _key(public_key, list(generations.values()), ledgers[public_key], first, end)
         for public_key, generations in by_key.items()
     ]
 
 
-def _present_ledgers(shares: Sequence[KeyShare], user: ApiUser | None) -> dict[str, KeyLedger]:
-    """Return the ledgers of those of these shares' keys that are in use now, by public key."""
+def _ledgers(shares: Sequence[KeyShare], user: ApiUser | None) -> dict[str, KeyLedger]:
+    """Return the ledgers of these shares' keys by public key: that of the share in use, or else of the last one."""
     in_use = KeyShare.objects.filter(state__in=KeyShare.SIGNING, public_key__in={share.public_key for share in shares})
-    rows = list((in_use if user is None else in_use.filter(user=user)).select_related("identity").defer("sealed_share"))
+    present = (in_use if user is None else in_use.filter(user=user)).select_related("identity").defer("sealed_share")
+    rows = list({public_key_hex(share.scheme, share.public_key): share for share in (*shares, *present)}.values())
     batches = (ledgers_of(rows[start : start + _BATCH], user) for start in range(0, len(rows), _BATCH))
     return {
         public_key_hex(ledger.share.scheme, ledger.share.public_key) or "": ledger
@@ -46,23 +48,25 @@ def _present_ledgers(shares: Sequence[KeyShare], user: ApiUser | None) -> dict[s
 
 
 def _key(
-    public_key: str, shares: Sequence[KeyShare], ledger: KeyLedger | None, first: datetime | None, end: datetime
+    public_key: str, shares: Sequence[KeyShare], ledger: KeyLedger, first: datetime | None, end: datetime
 ) -> KeyInPeriod:
     renewed = (share for share in shares if share.generation > 1 and share.backed_up_at is None)
     refreshes = [share for share in renewed if first is None or (share.activated_at or first) >= first]
-    survival = ledger.survival if ledger is not None else None
-    backups = [row for row in ledger.protecting if row.is_usable_backup] if ledger is not None else []
-    names = {row.keygen_id: ledger.names.get(row.keygen_id, "") for row in backups if ledger is not None}
-    remains = ledger.exposure.holdings if ledger is not None else []
+    survival = ledger.survival
+    is_held = survival is not None
+    backups = {row.keygen_id for row in ledger.protecting if is_held and row.is_usable_backup}
+    remains = [row for row in ledger.exposure.holdings if row.is_old or row.is_whole_key or not is_held]
     return KeyInPeriod(
         public_key=public_key,
         name=shares[-1].title,
         refreshes=len(refreshes),
         longest_seconds=max(_ages(shares, end)),
-        threshold=ledger.share.threshold if ledger is not None else None,
-        backups=sorted(names.values()),
+        threshold=ledger.share.threshold if is_held else None,
+        backups=sorted(ledger.names.get(party, "") for party in backups),
         has_drilled_kit=survival is not None and survival.by_kit,
-        old_entries=len([row for row in remains if row.is_old or row.is_whole_key]),
+        old_entries=len(remains) + len(ledger.keystore_copies),
+        stolen=len([row for row in ledger.present if row.kind == Holding.Kind.STOLEN and not row.is_old]),
+        missing=len(ledger.missing) if is_held else 0,
     )
 
 

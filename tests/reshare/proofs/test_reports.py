@@ -13,8 +13,10 @@ from audit.models import Holding
 from keys import vertex_identity
 from keys.models import KeyShare, Operator, Receipt
 from keys.shares.copies import declare_copy
+from keys.shares.thefts import record_own_theft
 from reshare.engine import step_runner
 from reshare.models import Move, Reshare
+from reshare.proofs import period_report
 from reshare.proofs.reading import read
 from reshare.services import write_proof
 from reshare.services.receive_receipts import bundle_of, receive
@@ -130,6 +132,26 @@ def test_report_of_a_period_has_every_key_with_its_longest_interval_and_its_back
     earlier = read(report(admin, f"until={now - timedelta(days=100):%Y-%m-%d %H:%MZ}")["proof"]).starts[0].keys
     assert [(key.refreshes, round(key.longest_seconds / 86_400)) for key in earlier] == [(0, 300)]
     assert [key.public_key for key in read(report(alice)["proof"]).starts[0].keys] == [forgotten.public_key.hex()]
+
+
+def test_report_of_a_period_shows_the_trouble_of_keys_without_a_reshare(vertex, old, admin):
+    robbed, missing, deleted = (vertex.keygen(["alice", name], 2, "ed25519")[0].share for name in "xyz")
+    refresh(vertex, old)
+    before = report(admin)["proof"]
+    for share in KeyShare.objects.filter(public_key=robbed.public_key):
+        record_own_theft(share, actor="admin")
+    KeyShare.objects.filter(public_key=missing.public_key).update(suspended=KeyShare.MISSING)
+    for share in KeyShare.objects.filter(public_key=deleted.public_key):
+        declare_copy(share, "backup")
+    KeyShare.objects.filter(public_key=deleted.public_key).update(
+        state="erased", erased_at=timezone.now(), sealed_share=None, data_key=None, chain_code=None
+    )
+    answer = report(admin)
+    assert answer["verdict"].endswith("1 with a STOLEN share, 1 with a MISSING share]")
+    for words, share in ("STOLEN", robbed), ("MISSING", missing), ("outside this period", deleted):
+        assert re.search(rf"{words}: \[[^]]*\] {share.public_key.hex()[:12]}\.", answer["text"]), words
+    starts = [read(proof).starts[0] for proof in (answer["proof"], before)]
+    assert "1 with a STOLEN share" in period_report.headline(starts) == period_report.headline(starts[::-1])
 
 
 def test_loss_of_a_present_share_leaves_the_key_settled(vertex, old, admin):
