@@ -1,15 +1,9 @@
-"""The vertex's signature in each declaration about an automatic backup.
-
-Every backup contains its party's identity key. Without this signature, the reader of an old one could claim that a new
-file exists, and so make the other holders delete the last files that can recover the key.
-"""
+"""The vertex that vouches for a declaration about an automatic backup. `keys.receipts.file_signers` has the format."""
 
 from uuid import UUID
 
-import msgspec
 from django.conf import settings
 from django.db.models import Q
-from msgspec.structs import replace
 
 from audit import peer_names
 from audit.declarations import Declaration
@@ -19,14 +13,14 @@ from keys.cards.signed import digits_of
 from keys.models import KeyShare
 from keys.models import Receipt as ReceiptRow
 from keys.receipts import vertex_signatures
-from keys.receipts.signed import Receipt, parse_unverified
-from keys.receipts.signers import FIELD, signature_of, signer_of
+from keys.receipts.file_signers import file_signer, with_file_signature
+from keys.receipts.signed import parse_unverified
+from keys.receipts.signers import signer_of
 
 
 def countersigned(declared: Declaration) -> Declaration:
     """Return a declaration about an automatic backup with this vertex's signature. Only workers can call this."""
-    signature = signature_of(_statement(declared), vertex_signatures.own_key() or vertex_identity.private_key())
-    return replace(declared, file=declared.file and replace(declared.file, vertex=signature))
+    return with_file_signature(declared, vertex_signatures.own_key() or vertex_identity.private_key())
 
 
 def vouching_holder(key_id: UUID, declared: Declaration) -> str | None:
@@ -34,7 +28,7 @@ def vouching_holder(key_id: UUID, declared: Declaration) -> str | None:
 
     The name is empty for a vertex that is no peer. It must have signed the party's first receipt about this `Key`.
     """
-    if (signer := signer_of(_statement(declared))) is None:
+    if (signer := file_signer(declared)) is None:
         return None
     party = declared.party.hex()
     if party not in (holders := peer_names.holders_of([party])):
@@ -50,13 +44,3 @@ def _first_signer(key_id: UUID, party: bytes) -> str | None:
     of_key = Q(gid__in=own.values("gid")) | Q(gid__in=listed.values("origin"))
     signed = ReceiptRow.objects.filter(of_key, party=party).order_by("id").values_list("encoded", flat=True)
     return next(filter(None, (signer_of(parse_unverified(bytes(encoded))) for encoded in signed)), None)
-
-
-def _statement(declared: Declaration) -> Receipt:
-    """Return what the vertex signs. No real receipt has this kind."""
-    if (file := declared.file) is None:
-        raise ValueError("the declaration is not about an automatic backup")
-    times = declared.since, declared.destroyed_at, declared.serial
-    facts = msgspec.msgpack.encode((file.state, file.uncopied, declared.count, declared.disputes, *times))
-    body = {"facts": facts, FIELD: file.vertex}
-    return Receipt(1, "AUTOMATIC BACKUP", declared.gid, declared.gid, 0, b"", declared.party, body)

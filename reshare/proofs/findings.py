@@ -70,8 +70,10 @@ def remnants_of(key: KeyEvidence, signers: Signers) -> dict[Place, Remnant]:
     replaced = {attempt.statement.old.gid for attempt in key.completed}
     activated = {attempt.statement.gid_new for attempt in key.completed}
     found = {remnant.place: remnant for remnant in (*_old_shares(key, signers), *_parked_shares(key))}
-    # Of two declarations with one serial, the one without a destruction holds.
-    for declared in sorted(key.declarations, key=_rank):
+    # Of two declarations with one serial, the one without a destruction holds. A deletion that may be forged comes
+    # first, so that it replaces no other declaration.
+    unsigned = set(filter(signers.is_unsigned_deletion, key.declarations))
+    for declared in (*sorted(unsigned, key=_rank), *sorted(key.declarations - unsigned, key=_rank)):
         if declared.kind != "parked" or declared.gid not in activated | replaced:
             found[declared.party, declared.gid, declared.kind] = replace(
                 _declared(declared), is_claimed=declared.witness is not None

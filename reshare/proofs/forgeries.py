@@ -2,6 +2,8 @@
 
 from collections.abc import Mapping
 
+from audit.declarations import Declaration
+from keys.receipts.file_signers import file_signer
 from keys.receipts.signed import DELETED, STORED, Receipt
 from keys.receipts.signers import first_signers, signer_of
 from reshare.proofs import outcomes
@@ -18,7 +20,7 @@ class Signers:
     def __init__(self, key: KeyEvidence, cards: Mapping[str, str]) -> None:
         self._cards = cards
         self._making = {attempt.statement.gid_new: attempt for attempt in key.completed}
-        self._vertices = key.vertices()
+        self._attempts, self._vertices = key.attempts.values(), key.vertices()
 
     def expected(self, attempt: VerifiedAttempt, party: bytes) -> str | None:
         """Return the digits of the vertex that stored the party's old share, or else first signed in this attempt."""
@@ -51,6 +53,16 @@ class Signers:
             return signer != expected and signer not in self.vertices_of(attempt, party)
         needs_outcome = outcomes.belongs_in(receipt.kind, joins=party not in attempt.statement.old.identities)
         return needs_outcome and outcomes.FIELD not in receipt.body and self._has_earlier_outcome(attempt, receipt)
+
+    def is_unsigned_deletion(self, declared: Declaration) -> bool:
+        """Return whether the deletion of an automatic backup lacks the signature of its party's vertex."""
+        if declared.file is None or declared.destroyed_at is None:
+            return False
+        party, known = declared.party, set[str | None]()
+        for attempt in (attempt for attempt in self._attempts if party in attempt.parties):
+            known |= {self.expected(attempt, party), *self.vertices_of(attempt, party)} - {None}
+        signer = file_signer(declared)
+        return signer not in known if known else signer is None
 
     def _has_earlier_outcome(self, attempt: VerifiedAttempt, receipt: Receipt) -> bool:
         """Return whether the party has signed an outcome before. Its vertex may sign those but not its receipts."""

@@ -1,18 +1,24 @@
 """Helpers that give `Sites` automatic backups, and read their directories as the owner of the backup key would."""
 
+import errno
 import json
 import shutil
 from dataclasses import dataclass, field
 from pathlib import Path
 
+import pytest
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
 from mpc.sealing import SealError, unseal
 from peers.delivery import deliver
 from peers.models import Peer
-from reshare.backups import passes
+from reshare.backups import directory, passes
+from reshare.ledger.selectors import ledgers_of
+from reshare.services.proof_scopes import scope_of
+from reshare.services.write_proof import proof_of, report_about
 from tests.decided import decide
 from tests.life import RELAY
+from tests.reshare.ledger.checkpoints import shared_beginning
 from tests.reshare.ledger.sites import NAMES, Sites
 from vertex.kits.backup_container import BACKUP, Container, parse_content
 
@@ -104,3 +110,49 @@ class Backups:
         assert not list(self.folder(name).iterdir())
         shutil.rmtree(self.folder(name))
         Path(f"{self.folder(name)}-unmounted").rename(self.folder(name))
+
+
+@shared_beginning
+def generated(sites):
+    sites.generate("abc")
+    sites.write_letters(1)
+
+
+@pytest.fixture
+def backups(sites, settings):
+    settings.VERTEX_BACKUP_DIRECTORY_UNCOPIED = True
+    generated(sites)
+    return Backups(sites)
+
+
+@pytest.fixture
+def full(monkeypatch, settings):
+    """The names of the vertices whose directories are full."""
+    names, write = set(), directory._write
+
+    def write_unless_full(path, data):
+        if settings.VERTEX_NAME in names:
+            raise OSError(errno.ENOSPC, "No space left on device")
+        write(path, data)
+
+    monkeypatch.setattr(directory, "_write", write_unless_full)
+    return names
+
+
+def refresh(backups, names="abc"):
+    backups.sites.reshare(names, confirming="ab")
+    backups.announce()
+
+
+def usable(sites, name):
+    return ledgers_of([sites.at(name).share])[0].survival.backups
+
+
+def report_at(sites, name):
+    return report_about(proof_of(scope_of(share=sites.at(name).share)))
+
+
+def order_deletion(sites, name):
+    [old] = [row for row in sites.exposure(name).holdings if sites.owners[row.party] == name and row.is_old]
+    assert decide("delete_backup_files", old.id, "admin", acknowledged=True)
+    sites.run_tasks()

@@ -1,87 +1,32 @@
 """Tests of automatic backups: every active share gets a file, and an old file goes only on evidence."""
 
-import errno
 import shutil
 from datetime import timedelta
 
 import pytest
-from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 from django.db.models.functions import Now
-from msgspec.structs import replace
 
-from audit import declarations
-from audit.declarations import Declaration, FileState, FileStatement
 from audit.holdings import old_quorums, totals
 from audit.models import Decision, Holding
 from keys import clock
 from keys.models import KeyShare
-from keys.receipts.signers import signature_of
 from keys.safeguards.stopping import stop
-from keys.shares import file_statements
-from mpc.identity import Identity
 from mpc.wire import encode
 from peers.schedule.status import obstacle_of
-from reshare.backups import directory, keeper, news, passes
+from reshare.backups import directory, keeper, passes
 from reshare.backups.approval import UNAPPROVED, backup_fault
 from reshare.backups.replacement import proves_replacement
 from reshare.ledger.selectors import ledgers_of
-from reshare.services.proof_scopes import scope_of
-from reshare.services.write_proof import proof_of, report_about
 from tests.decided import abort, decide
 from tests.life import Killed
-from tests.reshare.ledger.automatic import Backups, shares_in
-from tests.reshare.ledger.checkpoints import shared_beginning
+from tests.reshare.ledger.automatic import Backups, backups, full, order_deletion, refresh, report_at, shares_in, usable
 from vertex.errors import ApiError
 from vertex.kits.backup_container import FORMAT, Container
 
 pytestmark = pytest.mark.long
 
-
-@shared_beginning
-def generated(sites):
-    sites.generate("abc")
-    sites.write_letters(1)
-
-
-@pytest.fixture
-def backups(sites, settings):
-    settings.VERTEX_BACKUP_DIRECTORY_UNCOPIED = True
-    generated(sites)
-    return Backups(sites)
-
-
-@pytest.fixture
-def full(monkeypatch, settings):
-    """The names of the vertices whose directories are full."""
-    names, write = set(), directory._write
-
-    def write_unless_full(path, data):
-        if settings.VERTEX_NAME in names:
-            raise OSError(errno.ENOSPC, "No space left on device")
-        write(path, data)
-
-    monkeypatch.setattr(directory, "_write", write_unless_full)
-    return names
-
-
-def refresh(backups, names="abc"):
-    backups.sites.reshare(names, confirming="ab")
-    backups.announce()
-
-
-def usable(sites, name):
-    return ledgers_of([sites.at(name).share])[0].survival.backups
-
-
-def report_at(sites, name):
-    return report_about(proof_of(scope_of(share=sites.at(name).share)))
-
-
-def order_deletion(sites, name):
-    [old] = [row for row in sites.exposure(name).holdings if sites.owners[row.party] == name and row.is_old]
-    assert decide("delete_backup_files", old.id, "admin", acknowledged=True)
-    sites.run_tasks()
+__all__ = ["backups", "full"]
 
 
 def test_files_follow_a_refresh_without_a_decision_or_a_comparison_of_ledgers(backups, sites):
@@ -211,25 +156,6 @@ def test_leaver_deletes_its_file_only_on_the_new_holders_statements(backups, sit
     assert backups.files("acd") == {"a": [2], "c": [], "d": [2]}
     assert sites.ledgers("abd") == ["a automatic", "d automatic"]
     assert sites.ledgers("c") == []
-
-
-def test_reader_of_an_old_file_can_neither_claim_a_new_one_nor_end_one(backups, sites, full):
-    backups.enable("ab")
-    [(content, old)] = shares_in(backups.folder("b"), backups.key).values()
-    full.add("b")
-    refresh(backups)
-    new_gid, stranger = bytes(sites.at("a").share.gid), ec.generate_private_key(ec.SECP256R1())
-    serial = max(Holding.objects.values_list("serial", flat=True)) + 1
-    claim = Declaration(party=old.identity, gid=new_gid, kind="automatic", since=1, serial=serial)
-    for forged in (
-        replace(claim, file=FileStatement(FileState.READABLE)),
-        replace(claim, gid=old.gid, destroyed_at=1, file=FileStatement(FileState.UNWRITTEN)),
-    ):
-        for vertex in (None, signature_of(file_statements._statement(forged), stranger)):
-            signed = replace(forged, file=replace(forged.file, vertex=vertex))
-            news.take([declarations.issue(Identity(content.identity), signed)])
-    backups.sweep("a")
-    assert (backups.files("a"), usable(sites, "a")) == ({"a": [1, 2]}, 1)
 
 
 def days_pass(monkeypatch, days):

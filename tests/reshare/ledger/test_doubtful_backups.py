@@ -1,0 +1,77 @@
+"""Tests of statements about automatic backups that are forged, or come from a vertex with a wrong clock."""
+
+import pytest
+from cryptography.hazmat.primitives.asymmetric import ec
+from django.db.models.functions import Now
+from msgspec.structs import replace
+
+from audit import declarations
+from audit.declarations import Declaration, FileState, FileStatement
+from audit.models import Holding
+from keys import vertex_identity
+from keys.receipts.file_signers import with_file_signature
+from keys.shares import copies
+from mpc.identity import Identity
+from reshare.backups import news
+from tests.reshare.ledger.automatic import backups, full, order_deletion, refresh, report_at, shares_in, usable
+
+pytestmark = pytest.mark.long
+
+__all__ = ["backups", "full"]
+
+
+def test_reader_of_an_old_file_can_neither_claim_a_new_one_nor_end_one(backups, sites, full):
+    backups.enable("ab")
+    [(content, old)] = shares_in(backups.folder("b"), backups.key).values()
+    full.add("b")
+    refresh(backups)
+    new_gid, stranger = bytes(sites.at("a").share.gid), ec.generate_private_key(ec.SECP256R1())
+    serial = max(Holding.objects.values_list("serial", flat=True)) + 1
+    claim = Declaration(party=old.identity, gid=new_gid, kind="automatic", since=1, serial=serial)
+    for forged in (
+        replace(claim, file=FileStatement(FileState.READABLE)),
+        replace(claim, gid=old.gid, destroyed_at=1, file=FileStatement(FileState.UNWRITTEN)),
+    ):
+        for signed in (forged, with_file_signature(forged, stranger)):
+            news.take([declarations.issue(Identity(content.identity), signed)])
+    backups.sweep("a")
+    assert (backups.files("a"), usable(sites, "a")) == ({"a": [1, 2]}, 1)
+
+
+@pytest.mark.parametrize("signer", ["nobody", "a stranger", "the writer"])
+def test_reader_of_an_old_file_cannot_make_a_proof_say_that_it_is_deleted(backups, sites, full, signer):
+    backups.enable("ab")
+    [(content, old)] = shares_in(backups.folder("b"), backups.key).values()
+    full.add("b")
+    refresh(backups)
+    order_deletion(sites, "a")
+    backups.settle()
+    sites.become("a")
+    serial = max(Holding.objects.values_list("serial", flat=True)) + 1
+    gone = FileStatement(FileState.REPLACED, uncopied=True)
+    forged = Declaration(
+        party=old.identity, gid=old.gid, kind="automatic", since=1, destroyed_at=2, serial=serial, file=gone
+    )
+    keys = {"a stranger": ec.generate_private_key(ec.SECP256R1()), "the writer": vertex_identity.private_key()}
+    encoded = declarations.issue(
+        Identity(content.identity), with_file_signature(forged, keys[signer]) if signer in keys else forged
+    )
+    Holding.objects.filter(party=old.identity, gid=old.gid, kind="automatic").update(
+        declaration=encoded, ended_at=Now()
+    )
+    report = report_at(sites, "a")
+    assert (report.is_settled, "May still exist: automatic backup at b" in " ".join(report.warnings)) == (False, True)
+
+
+def test_holder_with_a_fast_clock_does_not_look_as_if_it_had_no_backup(backups, sites, full, monkeypatch, settings):
+    serial_after = copies._serial_after
+
+    def ten_minutes_ahead_at_b(last):
+        return max(serial_after(last), serial_after(None) + (600_000 if settings.VERTEX_NAME == "b" else 0))
+
+    monkeypatch.setattr(copies, "_serial_after", ten_minutes_ahead_at_b)
+    backups.enable("ab")
+    full.add("b")
+    refresh(backups)
+    backups.settle()
+    assert backups.files("ab") == {"a": [1, 2], "b": [1]}
