@@ -7,7 +7,7 @@ from typing import Any
 from peers.ledger import is_flood
 from peers.letters.kinds import MAX_LISTED, LedgerEvidence
 from peers.letters.opening import ReceivedLetter
-from peers.letters.sending import send_if_possible
+from peers.letters.sending import send_each_if_possible
 from peers.queries import holders_of
 from reshare.backups import news
 from vertex.liveness import reconciled
@@ -23,9 +23,9 @@ def announce(*, declared: Mapping[bytes, Collection[bytes]], **_: Any) -> None:
             by_peer[name].append(encoded)
         if names.count(None) > 1:
             for_own_parties.append(encoded)
-    for name, listed in by_peer.items():
-        for start in range(0, len(listed), MAX_LISTED):
-            send_if_possible(name, LedgerEvidence(turn=1, backups=listed[start : start + MAX_LISTED]))
+    for start in range(0, max(map(len, by_peer.values()), default=0), MAX_LISTED):
+        parts = {name: listed[start : start + MAX_LISTED] for name, listed in by_peer.items()}
+        send_each_if_possible({name: LedgerEvidence(turn=1, backups=part) for name, part in parts.items() if part})
     if for_own_parties:
         news.take(for_own_parties)
 

@@ -6,6 +6,7 @@ A request can be lost. The sweep in `reshare.backups.passes` finds such keys aga
 from collections.abc import Collection
 from typing import Any
 from uuid import UUID
+from zlib import crc32
 
 from django.conf import settings
 from django.db import transaction
@@ -14,7 +15,8 @@ from vertex import redis_commands
 from vertex.celery import TaskReference, enqueue
 
 BACKUPS_TASK = TaskReference[()]()
-GATHER = 5.0  # seconds for which the task waits for further keys
+GATHER = 7.0  # the most seconds for which the task waits for further keys
+_SPREAD = 4.0  # seconds
 _TASK_LOST_AFTER = 60  # seconds
 
 
@@ -34,7 +36,7 @@ def queue_keys(key_ids: Collection[UUID]) -> None:
         add = ("SADD", _name("keys"), *map(str, key_ids))
         _, is_first = redis_commands.send(add, ("SET", _name("task"), 1, "NX", "EX", _TASK_LOST_AFTER))
         if is_first:
-            enqueue(BACKUPS_TASK, countdown=GATHER)
+            enqueue(BACKUPS_TASK, countdown=_pause())
 
 
 def take_keys(limit: int) -> list[UUID]:
@@ -47,7 +49,15 @@ def continue_with_rest() -> None:
     """Send the task again if keys are left. Those that came during a pass may have lost theirs to its lock."""
     _, left = redis_commands.send(("DEL", _name("task")), ("SCARD", _name("keys")))
     if left:
-        enqueue(BACKUPS_TASK, countdown=GATHER)
+        enqueue(BACKUPS_TASK, countdown=_pause())
+
+
+def _pause() -> float:
+    """Return the seconds until the task runs. They differ between vertices, so that the holders of a key take turns.
+
+    A later holder then knows the earlier ones' new files, and replaces its own in one pass and with one letter.
+    """
+    return GATHER - _SPREAD * crc32(settings.VERTEX_NAME.encode()) / 2**32
 
 
 def _name(part: str) -> str:

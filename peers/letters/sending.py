@@ -84,6 +84,11 @@ def send_if_possible(peer: str, content: Content, *, relay: str | None = None) -
     Without `relay`, send a copy through each relay that works, because a relay can drop letters unnoticed. The peer
     then handles each copy.
     """
+    send_each_if_possible({peer: content}, relay=relay)
+
+
+def send_each_if_possible(contents: Mapping[str, Content], *, relay: str | None = None) -> None:
+    """Send a letter to each of these peers like `send_if_possible`, but with one request to each relay."""
     for url in [relay] if relay else relay_health.working(Service.LETTERS):
         with suppress(RelayRefused, RelayUnavailable):
-            send({peer: content}, relay=url)
+            send(contents, relay=url)

@@ -1,6 +1,7 @@
 """Tests of automatic backups: every active share gets a file, and an old file goes only on evidence."""
 
 import shutil
+from collections import Counter
 from datetime import timedelta
 
 import pytest
@@ -12,7 +13,9 @@ from audit.models import Decision, Holding
 from keys import clock
 from keys.models import KeyShare
 from keys.safeguards.stopping import stop
+from keys.shares import backup_requests
 from mpc.wire import encode
+from peers.letters import sending
 from peers.schedule.status import obstacle_of
 from reshare.backups import directory, keeper, passes
 from reshare.backups.approval import UNAPPROVED, backup_fault
@@ -41,6 +44,22 @@ def test_files_follow_a_refresh_without_a_decision_or_a_comparison_of_ledgers(ba
         ("automatic_backups",)
     ]
     assert not ledgers_of([sites.at("a").share])[0].keystore_copies
+
+
+def test_holders_take_turns_so_that_only_the_first_needs_a_second_letter(backups, sites, monkeypatch, settings):
+    backups.enable("abc")
+    pauses, posts, post = {}, Counter(), sending._post
+    monkeypatch.setattr(
+        backup_requests, "enqueue", lambda _, countdown: pauses.update({settings.VERTEX_NAME: countdown})
+    )
+    sites.reshare("abc", confirming="ab")
+    monkeypatch.setattr(sending, "_post", lambda *given: posts.update([settings.VERTEX_NAME]) or post(*given))
+    assert len(set(pauses.values())) == 3
+    for name in sorted(pauses, key=pauses.get) * 2:
+        sites.become(name)
+        passes.backups_task()
+        backups.announce()
+    assert (backups.files("abc"), posts) == ({name: [2] for name in "abc"}, {"a": 2, "b": 1, "c": 1})
 
 
 def test_lost_announcements_are_made_up_for_after_one_sweep(backups, sites):

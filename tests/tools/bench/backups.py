@@ -17,7 +17,7 @@ from tests.tools.bench.figures import Figure, say
 PARTIES = 6
 WITH_FILES, PLAIN = "abc", "def"
 # The scheme, the keys that are refreshed one after the other in a turn, and the turns of each quorum.
-CASES = (("ecdsa", 8, 2), ("ed25519", 1, 6))
+CASES = (("ecdsa", 1, 6), ("ed25519", 1, 6), ("ed25519", 8, 2))
 BAR = 1.1
 _TAIL = 15.0  # seconds after a turn's last refresh
 _IDLE = 20.0  # seconds
