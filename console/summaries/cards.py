@@ -1,11 +1,16 @@
 """Summaries of the decisions to accept cards, and to switch to a new card of this vertex."""
 
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
+
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
 from audit.risks import Risk, caution, danger
 from console.toolkit.wording.labels import Fact, bold, joined, quoted, whole
 from console.toolkit.wording.summaries import Case, Summary
+from peers.cards import read_card
+from peers.models import Peer
 
 _FINAL = "One operator can suspend a peer at any time, but signatures it has already obtained remain valid."
 
@@ -29,7 +34,7 @@ def card_summary(case: Case) -> Summary:
         ("name here", name),
         ("it calls itself", own_name),
     ]
-    warnings: list[Risk] = []
+    warnings = [] if replaces else list(_namesakes([peer]))
     if replaces:
         policies = ", ".join(peer["policies"]) or "none"
         facts += [("old fingerprint", peer["old_digits"]), ("it called itself", peer["old_vertex_name"])]
@@ -55,7 +60,18 @@ def cards_summary(case: Case) -> Summary:
         for peer in peers
     ]
     ids = [(f"card of {peer['name']}", whole(peer["card"])) for peer in peers]
-    return Summary(wish, _FINAL, facts=facts, ids=ids, replaces=["peers"])
+    return Summary(wish, _FINAL, list(_namesakes(peers)), facts, ids=ids, replaces=["peers"])
+
+
+def _namesakes(cards: Iterable[Mapping[str, Any]]) -> Iterator[Risk]:
+    """Yield a warning for each new card that calls itself like a peer. It may be that peer's renewed card."""
+    peers = list(Peer.objects.order_by("name"))
+    for card in cards:
+        for peer in peers:
+            names = {peer.name.casefold(), read_card(peer.card).name.casefold()}
+            if card["vertex_name"].casefold() in names and peer.name != card["name"]:
+                text = format_html("{} calls itself like your peer {}.", bold(card["name"]), bold(peer.name))
+                yield caution(text, f"If this is the new card of {peer.name}, reject it, and paste it under that name.")
 
 
 def renewal_summary(case: Case) -> Summary:

@@ -93,6 +93,15 @@ def test_decision_to_replace_a_card_shows_what_the_new_card_inherits() -> None:
     assert f"Old fingerprint {old.digits} It called itself Beta Policies that let it ask <b>Payments</b>" in text
 
 
+@pytest.mark.parametrize(("own_name", "is_warned"), [("beta", True), ("gamma", False)])
+def test_renewed_card_under_a_new_name_gets_a_warning(own_name, is_warned):
+    new_peer("Beta")
+    text = visible(
+        client_of("operator").post(LIST, {"name": "beta-new", "card": new_keys().card(own_name)}, follow=True)
+    )
+    assert ("beta-new calls itself like your peer Beta" in text) == is_warned
+
+
 @pytest.mark.parametrize(
     ("typed", "field", "error"),
     [
