@@ -264,7 +264,8 @@ def _actions_by_holder() -> Iterator[Action]:
     for group in DELETE_FILES.of_holders().values("holder").annotate(n=Count("pk")).filter(n__gt=1).order_by("holder"):
         title = f"Delete all {group['n']} old automatic backups here"
         yield Action(title, decision_url(DELETE_FILES.name, HOLDER + group["holder"]))
-    old = LOST.of_holders().filter(is_old=True).exclude(holder="").exclude(id__in=holdings.originals().values("id"))
+    old = LOST.of_holders().filter(is_old=True, stolen_at=None, refused_at=None).exclude(holder="")
+    old = old.exclude(id__in=holdings.originals().values("id"))
     for group in old.values("holder").annotate(n=Count("gid", distinct=True)).filter(n__gt=1).order_by("holder"):
         yield Action(f"Record all at {group['holder']} as lost", decision_url(LOST.name, HOLDER + group["holder"]))
 

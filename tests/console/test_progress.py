@@ -6,12 +6,14 @@ import pytest
 from django.db import connection
 from django.test import Client
 from django.test.utils import CaptureQueriesContext
+from django.urls import reverse
 from django.utils import timezone
 
 from audit.models import Deletion, Event, Holding
 from audit.names import names_of
 from console.pages.plans import progress_url
 from console.pages.policy_pages import page_url
+from console.toolkit.lists.deletion_filters import reasons_of
 from keys.models import ApiUser, KeyShare
 from peers.letters.plan_kinds import End
 from peers.models import Plan
@@ -142,9 +144,32 @@ def test_move_shows_the_ledger_of_each_key(operator: Client, scene: Scene) -> No
     Deletion.objects.filter(state="confirmed").update(state="erased", erased_at=timezone.now())
     Reshare.objects.filter(moved=second).update(state="complete", lost_at=timezone.now())
     text = progress_text(operator, plan)
-    assert "Old shares: erased at a (this vertex) and b; lost at c" in text
+    assert "Old shares: erased at a (this vertex) and b; written off at c" in text
     assert "the deletion of old shares" not in text
     assert [key["lost"] for key in move_detail(plan.move)["keys"]] == [False, True]
+
+
+@pytest.mark.parametrize(
+    ("cause", "on_move", "in_list"),
+    [
+        ("lost", "lost", "lost with its vertex"),
+        ("stolen", "stolen", "stolen"),
+        ("refused", "erasure refused", "refuses to erase"),
+    ],
+)
+def test_share_that_is_written_off_is_shown_with_its_real_cause(operator, scene, cause, on_move, in_list):
+    plan = scene.waiting("move", "staying")
+    scene.approve(plan)
+    reshared(MovedKey.objects.get(), "complete", {"a": "erased", "b": "erased", "c": "pending"})
+    Reshare.objects.update(lost_at=timezone.now())
+    left, row = Deletion.objects.get(state="pending"), Reshare.objects.get()
+    about = {"key_id": row.identity_id, "party": left.party, "gid": left.gid, "origin": left.gid, "threshold": 2}
+    Holding.objects.create(**about, kind="share", is_old=True, since=timezone.now(), **{f"{cause}_at": timezone.now()})
+    assert f"and b; {on_move} at c" in progress_text(operator, plan)
+    assert list(reasons_of([left]).values()) == [cause]
+    assert f"pending {in_list}" in visible(
+        operator.get(reverse("admin:audit_deletion_changelist"), {"remaining": cause})
+    )
 
 
 @pytest.mark.parametrize("keys", [1, 2])

@@ -23,6 +23,8 @@ REMAINING = {
     "due": ("not erased yet", "busy"),
     "in_use": ("still in use", "gone"),
     "lost": ("lost with its vertex", "warn"),
+    "stolen": ("stolen", "bad"),
+    "refused": ("refuses to erase", "bad"),
     "unproven": ("may still exist", "bad"),  # its receipt is about a restored copy or an absent key, or may be forged
 }
 # The words and the tone for a share that would be in use if it were not lost.
@@ -32,16 +34,23 @@ LOSSES = {Loss.MISSING: ("missing", "bad"), Loss.RECORDED: REMAINING["lost"]}
 def remaining(reason: str) -> Q:
     """Return the condition for the old shares that exist for a reason of `REMAINING`. No share has two reasons."""
     shares = Holding.objects.filter(origin=OuterRef("gid"), party=OuterRef("party"), kind=Holding.Kind.SHARE)
-    lost = Q(Exists(shares.filter(lost_at__isnull=False)))
+    lost = Q(Exists(shares.exclude(lost_at=None)))
+    stolen = Q(Exists(shares.exclude(stolen_at=None)))
+    refused = Q(Exists(shares.exclude(refused_at=None)))
+    written_off = Q(Exists(shares.exclude(lost_at=None, stolen_at=None, refused_at=None)))
     late = _of(~Q(alarms=[]) & Q(alarms__contains=[Alarm.DELETIONS_OVERDUE.value]))
-    replaced = _of(Q(state__in=(State.COMMITTED, State.COMPLETE)))
-    undecided = _of(Q(state__in=(State.WAITING, State.RUNNING, State.VOTING)))
-    found = {"overdue": late & ~lost, "due": replaced & ~late & ~lost, "in_use": undecided, "lost": replaced & lost}
     erased = Q(state=Deletion.State.ERASED)
+    replaced = ~erased & _of(Q(state__in=(State.COMMITTED, State.COMPLETE)))
     unproven = erased & Q(Exists(shares.filter(Q(is_old=True) | Q(key_absent=True), ended_at=None)))
-    if reason == "unproven":
-        return unproven & ~lost
-    return (~erased & found[reason]) | (unproven & lost if reason == "lost" else Q())
+    return {
+        "overdue": ~erased & late & ~written_off,
+        "due": replaced & ~late & ~written_off,
+        "in_use": ~erased & _of(Q(state__in=(State.WAITING, State.RUNNING, State.VOTING))),
+        "lost": (replaced | unproven) & lost,
+        "stolen": (replaced | unproven) & stolen & ~lost,
+        "refused": (replaced | unproven) & refused & ~stolen & ~lost,
+        "unproven": unproven & ~written_off,
+    }[reason]
 
 
 def _of(reshares: Q) -> Q:

@@ -20,14 +20,16 @@ from reshare.services.move_keys import UNSIGNED
 from reshare.status.observing import situations_of
 
 _TONES = {"moved": "good", "refused": "bad", "moving": "busy", "stored": "busy", "committed": "busy"}
-_LOST, _UNPROVEN, _HELD = "lost", "may still exist", "held"
+_UNPROVEN, _HELD, _WRITTEN_OFF = "may still exist", "held", "written off"
+_WRITE_OFFS = {"lost": "lost", "stolen": "stolen", "refused": "erasure refused"}
 _LEDGER = (
     Deletion.State.ERASED,
     Deletion.State.CONFIRMED,
     _HELD,
     Deletion.State.PENDING,
     Deletion.State.ABORTED,
-    _LOST,
+    *_WRITE_OFFS.values(),
+    _WRITTEN_OFF,
     _UNPROVEN,
 )
 _BEGUN = (*Reshare.OPEN, Reshare.State.COMPLETE)
@@ -58,7 +60,7 @@ class MovedKeys:
         self._reshares = {row.attempt: row for row in attempts.select_related("identity").defer("hellos")}
         self._ledger: defaultdict[str, dict[str, str]] = defaultdict(dict)
         shown = Case(
-            When(remaining(_LOST), Value(_LOST)),
+            *(When(remaining(cause), Value(words)) for cause, words in _WRITE_OFFS.items()),
             When(remaining("unproven"), Value(_UNPROVEN)),
             When(~Q(held=""), Value(_HELD)),
             default="state",
@@ -89,7 +91,9 @@ class MovedKeys:
         share = row.new_share_id if row is not None and key["stage"] == "moved" else None
         share = share or (key["key_id"] if key["facts"]["gid"] else None)  # a joining vertex has no share before
         states = dict.fromkeys(key["waits_for_parties"], Deletion.State.PENDING.value) | self._ledger[key["rid"]]
-        states |= dict.fromkeys(key["waits_for_parties"] if key["lost"] else (), _LOST)
+        for party in key["waits_for_parties"] if key["lost"] else ():
+            if states[party] not in _WRITE_OFFS.values():
+                states[party] = _WRITTEN_OFF
         groups = [(state, [party for party in states if states[party] == state]) for state in _LEDGER]
         ledger = ((badge(str(state)), self._text(parties)) for state, parties in groups if parties)
         return {
