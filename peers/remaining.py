@@ -45,6 +45,7 @@ class Kind(StrEnum):
 
 
 FINAL = (Kind.KITS, Kind.REFUSED, Kind.LOST, Kind.STOLEN)  # no step at this vertex ends these
+_DESTROY_BACKUPS = "If other holders have backups of these old shares, have them destroyed."
 # For each kind, its noun for one and for several entries, and how it ends.
 _WORDS = {
     Kind.KEYS: ("a share of 1 key", "shares of {} keys", "Reshare these keys without it."),
@@ -70,7 +71,7 @@ _WORDS = {
         "Wait for its receipts, or record that it refuses or is lost.",
     ),
     Kind.RELAY: (
-        "access to your relays, as far as this vertex knows",
+        "access to your relays (as far as this vertex knows)",
         "",
         "When you expect no more receipts, have its relay API keys revoked, and record that.",
     ),
@@ -78,10 +79,10 @@ _WORDS = {
     Kind.REFUSED: (
         "1 old share or copy that it refuses to erase",
         "{} old shares or copies that it refuses to erase",
-        "Destroy the other holders' old backups.",
+        _DESTROY_BACKUPS,
     ),
-    Kind.LOST: ("1 lost share or copy", "{} lost shares or copies", "Destroy the other holders' old backups."),
-    Kind.STOLEN: ("1 stolen share", "{} stolen shares", "Destroy the other holders' old backups."),
+    Kind.LOST: ("1 lost share or copy", "{} lost shares or copies", _DESTROY_BACKUPS),
+    Kind.STOLEN: ("1 stolen share", "{} stolen shares", _DESTROY_BACKUPS),
 }
 
 

@@ -73,7 +73,7 @@ def _steps(remaining: Remaining) -> list[Action]:
     """Return the requests and decisions that fit what a company still has."""
     company, steps = remaining.company, []
     holder, holds_keys = HOLDER + company.name, remaining.get(Kind.KEYS) is not None
-    if isinstance(company, Peer) and (holds_keys or company.suspended_at is None):
+    if isinstance(company, Peer) and holds_keys:
         steps.append(Action("Replace this peer", reverse("admin:peers_peer_replace", args=[company.pk])))
     kinds: list[HoldingDecision] = [REFUSED] if remaining.get(Kind.UNERASED) else []
     kinds += [LOST, STOLEN] if holds_keys or remaining.get(Kind.UNERASED) else []

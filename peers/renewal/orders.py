@@ -21,8 +21,8 @@ from vertex.celery import enqueue_on_commit
 from vertex.errors import ApiError
 
 SECRETS_CHANGED = (
-    "confirm that you have changed every other secret of this vertex, and have given the new public key to its rule "
-    "servers"
+    "confirm that you have changed every other secret of this vertex that may have been exposed, and that its rule "
+    "servers, if it has any, have the new public key"
 )
 
 

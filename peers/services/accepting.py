@@ -145,7 +145,7 @@ class AcceptPeer(DecisionKind):
         "Call each company on a number you already know, and ask them to read out the fingerprint on their Peers "
         "page. Reject the card if any digit differs. A peer can request signatures under any policy that lists it."
     )
-    done = "The card is accepted. The other vertex must accept this vertex's card too."
+    done = "The card is accepted. A new peer must accept this vertex's card too."
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
         if "card" not in arguments or not subject.startswith(SUBJECT):
