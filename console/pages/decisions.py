@@ -145,6 +145,8 @@ class DecisionPage:
                 return None
         except ApiError as error:
             messages.error(request, f"Nothing was decided: {error}.")
+            if self.question is not None and str(error) == self.question.condition:
+                return None  # only a tick is missing, so the form keeps the typed reason
         return HttpResponseRedirect(self._next_url())
 
     def _is_answered(self) -> bool:

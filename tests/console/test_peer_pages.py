@@ -71,7 +71,8 @@ def test_two_operators_accept_a_card_after_comparing_its_digits() -> None:
     text = visible(first.get(url))
     assert "asks to accept beta" in text
     assert f"Fingerprint {card.digits} Name here beta It calls itself <i>Beta</i> Ltd" in text
-    assert "Nothing was decided: confirm" in confirm(first, url)
+    unticked = confirm(first, url)
+    assert ("Nothing was decided: confirm" in unticked, "Your reason (required) by phone" in unticked) == (True, True)
     assert "Proposed" in confirm(first, url, acknowledged="on")
     assert "asks to accept beta" in visible(second.get("/console/"))
     assert "Nothing was decided: confirm" in confirm(second, url)
@@ -132,7 +133,8 @@ def test_two_approvals_accept_three_cards():
     longer = first.post(LIST, form | {"more": ""})
     assert ("card5-card" in longer.text, form["card3-card"] in longer.text, Decision.objects.count()) == (True, True, 0)
     url = first.post(LIST, form)["Location"]
-    assert "Nothing was decided: confirm" in confirm(first, url)
+    unticked = confirm(first, url)
+    assert ("Nothing was decided: confirm" in unticked, "Your reason (required) by phone" in unticked) == (True, True)
     assert f"Fingerprint of d {form['card3-digits']}" in confirm(first, url, acknowledged="on")
     assert not Peer.objects.exists()
     confirm(client_of("approver"), url, acknowledged="on")
