@@ -206,10 +206,7 @@ def api_key_revoke(*, api_key: str, user_id: UUID | None = None, actor: str, cal
     if key.user_id is not None:  # an operator's token makes no further ones
         lock_api_keys_of(key.user_id)
     owner = f"operator:{key.operator.username}" if key.operator is not None else str(key.user_id)
-    family = [key.public_id]
-    for member_id in family:  # the loop also visits the ids that it appends
-        made = ApiKey.objects.filter(issued_to=MADE_WITH + member_id).exclude(public_id=caller)
-        family += made.values_list("public_id", flat=True)
+    family = _with_descendants([key.public_id], sparing=caller)
     lock_against_releases(Q(public_id__in=family) | Q(replaced_by__in=family))
     revoked = list(ApiKey.objects.filter(public_id__in=family, revoked_at=None).values_list("public_id", flat=True))
     is_rotation = ApiKey.objects.filter(public_id=caller, revoked_at=None, created_at__gt=key.created_at).exists()
@@ -228,6 +225,13 @@ def api_key_revoke(*, api_key: str, user_id: UUID | None = None, actor: str, cal
     return Revocation(ended_operations=_pending_operations(ended), kept_operations=_pending_operations(kept))
 
 
+def operations_ended_by_revoking(public_ids: list[str]) -> list[UUID]:
+    """Return the pending operations that would end if an operator revoked these tokens now, the oldest first."""
+    valid = ApiKey.objects.filter(revoked_at=None).values_list("public_id", flat=True)
+    family = _with_descendants(list(valid.filter(public_id__in=public_ids)))
+    return _pending_operations(_with_replaced(list(valid.filter(public_id__in=family))))
+
+
 def _revocable(api_key: str, user_id: UUID | None) -> ApiKey:
     """Return the token that `api_key_revoke` is asked to revoke. Raise ApiError if it is unknown or revoked."""
     public_id, _, secret = api_key.partition("_")
@@ -243,6 +247,15 @@ def _revocable(api_key: str, user_id: UUID | None) -> ApiKey:
             text += f", and replaced by {key.replaced_by}. Its requests and webhooks go on until that key is revoked"
         raise ApiError("api_key_not_found", text)
     return key
+
+
+def _with_descendants(public_ids: list[str], *, sparing: str = "") -> list[str]:
+    """Return these tokens, and all that were made with them, except `sparing` and those that were made with it."""
+    family = list(public_ids)
+    for member_id in family:  # the loop also visits the ids that it appends
+        made = ApiKey.objects.filter(issued_to=MADE_WITH + member_id).exclude(public_id=sparing)
+        family += made.values_list("public_id", flat=True)
+    return family
 
 
 def _with_replaced(public_ids: list[str]) -> list[str]:

@@ -1,7 +1,8 @@
 """The console's pages for operators, API users and their tokens. A new token is shown only once."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
+from uuid import UUID
 
 from django.contrib import admin, messages
 from django.contrib.auth import logout
@@ -19,10 +20,11 @@ from unfold.decorators import display
 from audit.services.people import OPERATOR, PROPOSE
 from console.pages.attaching import default_policy_html
 from console.pages.decisions import decision_url
+from console.pages.operations import operation_lines
 from console.pages.policy_pages import SHOWN, may_write
 from console.toolkit.forms.middleware import mark_as_done
 from console.toolkit.lists.admins import ReadOnlyAdmin
-from console.toolkit.wording.labels import badge, counted
+from console.toolkit.wording.labels import Text, badge, counted
 from keys import users
 from keys.accounts.issued import MADE_WITH
 from keys.accounts.operators import OperatorGroups, RemovePasskeys, api_keys_seen_by, operator_disable
@@ -32,6 +34,7 @@ from keys.selectors import users_with_counts
 from vertex.errors import ApiError
 
 ROTATE = "Give each service a new API key, then revoke the old one"
+_KEEP_REQUESTS = "An API key's requests survive only if its service revokes it with a newer one."
 
 
 def actor(request: HttpRequest) -> str:
@@ -52,11 +55,13 @@ def token_page(request: HttpRequest, token: str, bearer: str, back: str) -> Http
     return mark_as_done(TemplateResponse(request, "console/token.html", context), then=back, result=result)
 
 
-def confirmation_page(request: HttpRequest, chosen: QuerySet[Any], title: str, effect: str) -> HttpResponse | None:
+def confirmation_page(
+    request: HttpRequest, chosen: QuerySet[Any], title: str, effect: str, affected: Sequence[Text] = ()
+) -> HttpResponse | None:
     """Return the page that asks before a list's action, or None once the operator has confirmed it there."""
     if "confirmed" in request.POST:
         return None
-    context = {"title": title, "effect": effect, "rows": chosen, "opts": chosen.model._meta}
+    context = {"title": title, "effect": effect, "affected": affected, "rows": chosen, "opts": chosen.model._meta}
     return TemplateResponse(request, "console/confirm_action.html", admin.site.each_context(request) | context)
 
 
@@ -85,16 +90,32 @@ def _make_key(request: HttpRequest, user: ApiUser) -> HttpResponse:
     return token_page(request, token, user.name, request.path)
 
 
-def _revoke(request: HttpRequest, chosen: QuerySet[ApiKey]) -> None:
-    """Revoke API keys and tokens. Operators without the permission for that can revoke only their own tokens."""
+def _revoke(request: HttpRequest, chosen: QuerySet[ApiKey]) -> HttpResponse | None:
+    """Revoke API keys and tokens. If that would end open requests, first return a page that lists them.
+
+    That page isn't bound to its list, because the thief of a key could then prevent the revocation with new requests.
+    Operators without the permission to revoke can revoke only their own tokens.
+    """
+    may_revoke_all = request.user.has_perm("keys.delete_apikey")
+    allowed_ids = [key.pk for key in chosen if may_revoke_all or key.operator_id == request.user.pk]
+    ended: list[UUID] = []
+    if pending := users.operations_ended_by_revoking(allowed_ids):
+        effect = f"{_KEEP_REQUESTS} Revoking it here ends {counted(len(pending), 'open request')}, with all approvals:"
+        if page := confirmation_page(request, chosen, "Revoke and end the requests", effect, operation_lines(pending)):
+            return page
 
     def revoke_if_valid(key: ApiKey) -> None:
-        if key.operator_id != request.user.pk and not request.user.has_perm("keys.delete_apikey"):
+        if key.pk not in allowed_ids:
             raise ApiError("access_denied", "only the “operator” group can revoke other tokens than one's own")
         if ApiKey.objects.filter(pk=key.pk, revoked_at=None).exists():  # a key is revoked with the one that made it
-            users.api_key_revoke(api_key=key.pk, actor=actor(request))
+            ended.extend(users.api_key_revoke(api_key=key.pk, actor=actor(request)).ended_operations)
 
     for_each(request, chosen, revoke_if_valid, "revoked")
+    if ended:
+        lines = format_html_join(" ", "{}", ((line,) for line in operation_lines(ended)))
+        text = "This ends {}, except for any that have already taken effect: {}"
+        messages.warning(request, format_html(text, counted(len(ended), "open request"), lines))
+    return None
 
 
 def _forget_ended_session(request: HttpRequest) -> None:
@@ -297,8 +318,8 @@ class ApiUserAdmin(ReadOnlyAdmin):
             return _make_key(request, user)
         if not may_manage or "revoke" not in request.POST:
             raise PermissionDenied
-        _revoke(request, user.api_keys.filter(pk=request.POST["revoke"].replace("\0", "")))
-        return HttpResponseRedirect(request.path)
+        chosen = user.api_keys.filter(pk=request.POST["revoke"].replace("\0", ""))
+        return _revoke(request, chosen) or HttpResponseRedirect(request.path)
 
     def save_model(self, request: HttpRequest, obj: ApiUser, form: Any, change: bool) -> None:
         owner = Operator.objects.get(username=request.user.get_username())
@@ -353,8 +374,8 @@ class ApiKeyAdmin(ReadOnlyAdmin):
         return request.user.has_perm("keys.delete_apikey") or own.exists()
 
     @admin.action(description="Revoke", permissions=["revoke"])
-    def revoke(self, request: HttpRequest, chosen: QuerySet[ApiKey]) -> None:
-        _revoke(request, chosen)
+    def revoke(self, request: HttpRequest, chosen: QuerySet[ApiKey]) -> HttpResponse | None:
+        return _revoke(request, chosen)
 
     @display(description="bearer")
     def bearer(self, key: ApiKey) -> str:

@@ -5,13 +5,18 @@ import re
 import pytest
 from django.test import Client
 
+from console.pages.plans import progress_url
 from console.pages.policy_pages import page_url
 from keys import users
 from keys.models import ApiKey, ApiUser, ConsoleSession, Operator, WebhookDelivery
+from peers.models import Plan
+from tests.api import Api
 from tests.audit.console import PASSWORD, client_of
 from tests.console.factories import new_delivery
 from tests.console.pages import list_of, run_action, visible
+from tests.peers.plans.scene import scene
 
+__all__ = ["scene"]
 pytestmark = pytest.mark.usefixtures("operators")
 
 
@@ -25,13 +30,19 @@ def token_of(name):
     return ApiKey.objects.get(pk=token.partition("_")[0])
 
 
+def confirm(client, question):
+    fields = dict(re.findall(r'name="(\w+)" value="([^"]+)"', question.text.partition("<main")[2]))
+    return client.post(question.wsgi_request.path, fields, follow=True)
+
+
 def test_resent_form_makes_no_second_api_key(shop):
     client, url = client_of("operator"), list_of(ApiUser)
     token = re.search(r'csrfmiddlewaretoken" value="(\w+)', client.get(url).text)[1]
     sent = {"csrfmiddlewaretoken": token, "action": "make_key", "_selected_action": shop.pk}
     assert "Copy the token now" in visible(client.post(url, sent))
-    assert "shown only once" in visible(client.post(url, sent, follow=True), "body")
+    again = client.post(url, sent, follow=True)
     assert shop.api_keys.count() == 2
+    assert "shown only once" in visible(again, "body")
 
 
 @pytest.mark.parametrize("name", ["approver", "viewer"])
@@ -51,7 +62,7 @@ def test_disabling_and_deleting_ask_first(model, action, shop):
     assert is_active()
     assert str(row) in visible(question)
     assert ("your own account" in visible(question)) == (model is Operator)
-    client.post(list_of(model), dict(re.findall(r'name="(\w+)" value="([^"]+)"', question.text.partition("<main")[2])))
+    confirm(client, question)
     assert not is_active()
 
 
@@ -64,6 +75,28 @@ def test_users_page_makes_and_revokes_api_keys_and_links_to_the_decision(shop, s
     answer = client.post(url, {"change": "make_key"}, follow=True)
     assert answer.redirect_chain[-1][0] == f"/console/audit/decision/about/api_key/{shop.pk}/"
     assert client_of("viewer").post(url, {"change": "make_key"}).status_code == 403
+
+
+@pytest.mark.parametrize("page", ["list", "user"])
+def test_revocation_names_the_open_requests_that_it_ends(page, scene, alice, bob):
+    client, first = client_of("operator"), alice.user.api_keys.get()
+    signing = {"key_id": str(scene.key(user=alice.user, name="Treasury").share.id), "msg": "11", "hash_algo": "sha256"}
+    scene.key(user=bob.user, name="Of another user")
+    made = Api(alice.call("POST /api-keys", {}).json()["api_key"], alice.user)
+    for api in (made, bob):
+        assert api.call("POST /moves", {"from": "c", "to": "d"}).status_code == 202
+    if page == "list":
+        question = run_action(client, ApiKey, "revoke", first)
+    else:
+        question = client.post(page_url(alice.user), {"revoke": first.pk}, follow=True)
+    assert not ApiKey.objects.exclude(revoked_at=None).exists()
+    assert re.search("ends 1 open request.*“Treasury”: c leaves and d joins", visible(question))
+    assert progress_url(Plan.objects.get(operation__user=alice.user)) in question.text
+    assert "Of another user" not in visible(question)
+    assert alice.call("POST /ecdsa/sign", signing, prefer="respond-async").status_code == 202
+    result = visible(confirm(client, question), "body")
+    assert re.search("ends 2 open requests.*“Treasury”.*A signature", result)
+    assert not alice.user.api_keys.filter(revoked_at=None).exists()
 
 
 def test_own_sessions_are_the_operators_own_and_end_with_the_password():

@@ -8,6 +8,7 @@ from django.db import transaction
 
 from keys.calls.caller import check_caller
 from keys.models import Operation
+from keys.users import operations_ended_by_revoking
 from peers.models import Plan, SigningRequest
 from peers.signing.queries import requests_with_revoked_tokens
 from tests.api import Api, error_of
@@ -94,12 +95,16 @@ def test_only_a_rotation_keeps_the_requests_of_a_revoked_key(
     move = keys["second"].call("POST /moves", MOVE)
     signature = ask_to_sign(scene, keys["second"], prefer="respond-async")
     plan = scene.checked(Plan.objects.get())
-    answers = [revoke(keys[by], keys[revoked]).json() for by, revoked in revocations]
+    answers = []
+    for by, revoked in revocations:
+        announced = [str(each) for each in operations_ended_by_revoking([public_part(keys[revoked])])]
+        answers.append(revoke(keys[by], keys[revoked]).json())
+        assert by != "admin" or answers[-1]["ended_operations"] == announced
     operations = [accepted.json()["operation_id"] for accepted in (move, signature)]
-    assert answers[-1] == {"kept_operations" if goes_on else "ended_operations": operations}
     assert error_of(keys["second"].call("GET /keys")) == (401, "access_denied")
     scene.step(plan)
     assert shown(admin, move)["state"] == ("pending" if goes_on else "failed")
+    assert answers[-1] == {"kept_operations" if goes_on else "ended_operations": operations}
     SigningRequest.objects.update(due_at=plan.deadline)  # as if it waited for operators
     assert (requests_with_revoked_tokens() == []) == goes_on
     assert may_take_effect(Operation.objects.get(id=operations[1])) == goes_on
