@@ -3,6 +3,9 @@
 from typing import Any
 from uuid import UUID
 
+from django.conf import settings
+from django.db.models import QuerySet
+
 from audit.models import Deletion
 from keys.notifications.webhooks.events import announce
 from reshare.models import Reshare
@@ -53,6 +56,20 @@ def deletion_changed(row: Reshare, deletion: Deletion, state: str) -> None:
     if deletion.own and bytes(deletion.party) != bytes(row.identity.public):
         # The share belongs to another party on this vertex, so that party's user gets the event.
         row = Reshare.objects.filter(rid=row.rid, identity__public=bytes(deletion.party)).first() or row
+    _announce_deletion(event, row, deletion)
+
+
+def deletions_proposed(deletions: QuerySet[Deletion]) -> None:
+    """Send the webhook event that one operator has confirmed these deletions, and that a second one must too."""
+    if not settings.VERTEX_WEBHOOK_HOSTS:
+        return
+    for deletion in deletions.defer("statement"):
+        own = Reshare.objects.filter(rid=bytes.fromhex(deletion.attempt), identity__public=bytes(deletion.party))
+        for row in own.defer("hellos"):
+            _announce_deletion("deletion.proposed", row, deletion)
+
+
+def _announce_deletion(event: str, row: Reshare, deletion: Deletion) -> None:
     data = {**_about(row), "deletion_id": str(deletion.id), "keygen_id": deletion.keygen_id, "own": deletion.own}
     announce(event, user_id=row.user_id, data=data)
 

@@ -99,3 +99,13 @@ def check(method: str, path: str, response: Any) -> None:
     validator = _validator(template, method.lower(), str(response.status_code), media_type)
     errors = [f"{'/'.join(map(str, error.instance_path))}: {error.message}" for error in validator.iter_errors(body)]
     assert not errors, f"{where}: {errors[:3]}"
+
+
+def webhook_data(payload: str) -> dict[str, Any]:
+    """Return the `data` of a webhook's message. Fail if the OpenAPI document does not allow the message."""
+    message = json.loads(payload)
+    body = strict_document()["webhooks"][message["type"]]["post"]["requestBody"]
+    schema = {**body["content"]["application/json"]["schema"], "components": strict_document()["components"]}
+    errors = [error.message for error in jsonschema_rs.Draft202012Validator(schema).iter_errors(message)]
+    assert not errors, f"{payload}: {errors[:3]}"
+    return dict(message["data"])

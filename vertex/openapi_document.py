@@ -45,6 +45,11 @@ _HEADERS: dict[str, dict[str, Any]] = {
 }
 _ALWAYS = ("Cache-Control", "X-Request-Id")
 _FURTHER = {"202": "Location", "401": "WWW-Authenticate", "429": "Retry-After", "503": "Retry-After"}
+_WEBHOOK_HEADERS = {
+    "webhook-id": "ID of the message, which is the same in each retry.",
+    "webhook-timestamp": "When this attempt was sent, in Unix seconds.",
+    "webhook-signature": "The HMAC-SHA256 signature. Verify it with a Standard Webhooks library.",
+}
 # Errors that are the same for all operations. 400 is missing, because it has many error types.
 _SHARED = {
     "401": ("AccessDenied", "access_denied", "No valid token"),
@@ -192,6 +197,13 @@ def _needs_fields(body: dict[str, Any], schemas: dict[str, Any]) -> bool:
     return bool(schema.keys() & {"required", "allOf", "oneOf"})
 
 
+def _finish_webhook(operation: dict[str, Any]) -> None:
+    operation["parameters"] = [
+        {"in": "header", "name": name, "required": True, "schema": {"type": "string"}, "description": text}
+        for name, text in _WEBHOOK_HEADERS.items()
+    ]
+
+
 def complete(result: dict[str, Any], **_: Any) -> dict[str, Any]:
     """Add the shared parts and the possible results of operations to the document. drf-spectacular calls this last."""
     error = {"$ref": "#/components/schemas/Error"}
@@ -208,6 +220,8 @@ def complete(result: dict[str, Any], **_: Any) -> dict[str, Any]:
         content["schema"] = {"$ref": f"#/components/schemas/{name}Error"}
     for schema in components["schemas"].values():
         _finish_component(schema)
+    for webhook in result["webhooks"].values():
+        _finish_webhook(webhook["post"])
     results: dict[str, Any] = defaultdict(dict)
     for methods in result["paths"].values():
         for operation in methods.values():

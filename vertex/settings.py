@@ -313,6 +313,7 @@ SPECTACULAR_SETTINGS = {
     "COMPONENT_SPLIT_REQUEST": True,
     "ENUM_GENERATE_CHOICE_DESCRIPTION": False,
     "POSTPROCESSING_HOOKS": ["drf_spectacular.hooks.postprocess_schema_enums", "vertex.openapi_document.complete"],
+    "WEBHOOKS": "node.openapi_webhooks.WEBHOOKS",
     "TAGS": [
         {"name": "ecdsa", "description": "Threshold ECDSA on secp256k1."},
         {"name": "ed25519", "description": "Threshold Ed25519 (FROST)."},

@@ -111,6 +111,9 @@ class DecisionKind(ABC):
     def check_answer(self, question: Question, answer: OperatorAnswer) -> None:
         """Raise ApiError if an approval lacks something that only this kind needs. By default it needs nothing."""
 
+    def announce_proposal(self, decision: Decision) -> None:
+        """Tell those who follow the subject that a second operator is awaited. By default tell nobody else."""
+
     def carry_out(self, decision: Decision) -> None:
         """Make the approved change. By default do nothing, because some changes are made by a later API call."""
 
@@ -339,6 +342,7 @@ def _propose(decision: Decision, answer: OperatorAnswer, agreement: Agreement) -
     decision.proposed_by, decision.proposed_reason, decision.reason = answer.actor, answer.reason, answer.reason
     decision.save()
     signals.decision_proposed.send(sender=Decision, decision=decision)
+    DECISION_KINDS[decision.kind].announce_proposal(decision)
     _record("decision.proposed", decision, answer.actor, answer.proof, approves=approves)
     return decision
 

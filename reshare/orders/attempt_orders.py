@@ -9,7 +9,7 @@ from django.db.models import QuerySet
 from django.utils import timezone
 
 from audit import services as audit
-from audit.models import Deletion
+from audit.models import Decision, Deletion
 from audit.services import DeleteShare, OperatorAnswer, Question
 from keys.models import KeyShare
 from keys.sessions.cancelling import may_cancel
@@ -70,6 +70,9 @@ class DeleteOldShare(DeleteShare):
         for row in Reshare.objects.filter(rid=bytes.fromhex(attempt), identity__public=party).defer("hellos"):
             _check_not_ended(row)
         return question
+
+    def announce_proposal(self, decision: Decision) -> None:
+        webhook_events.deletions_proposed(Deletion.objects.filter(id=UUID(decision.subject)))
 
 
 def _check_not_ended(row: Reshare) -> None:

@@ -9,6 +9,7 @@ from django.db.models import F, Q, QuerySet
 from audit import services as audit
 from audit.models import Decision, Deletion
 from audit.services import DecisionKind, OperatorAnswer, Question
+from reshare import webhook_events
 from reshare.models import BulkDeletion, BulkDeletionItem
 from reshare.orders import bulk_deletions, waiting
 from vertex.errors import ApiError
@@ -39,6 +40,10 @@ class DeleteShares(DecisionKind):
         owners = bulk.items.filter(facts__isnull=False).values_list("deletion__owner", flat=True).distinct()
         involved = frozenset[str]().union(*map(audit.owner_actors, owners))
         return Question(bulk_deletions.statement_of(bulk), involved=involved)
+
+    def announce_proposal(self, decision: Decision) -> None:
+        covered = BulkDeletionItem.objects.filter(bulk=UUID(decision.subject), state=State.WAITING)
+        webhook_events.deletions_proposed(Deletion.objects.filter(id__in=covered.values("deletion")))
 
     def carry_out(self, decision: Decision) -> None:
         BulkDeletion.objects.filter(id=UUID(decision.subject)).update(decision=decision)

@@ -12,6 +12,8 @@ from django.http import HttpResponse
 from django.test import Client
 from drf_spectacular.validation import validate_schema
 
+from keys.notifications.webhooks import signing
+from keys.notifications.webhooks.events import EVENTS, TEST
 from tests import contract
 from tests.api import Api
 from vertex.error_types import ERROR_STATUS
@@ -110,6 +112,13 @@ def test_every_operation_is_documented(document: dict[str, Any]) -> None:
     assert all(0 < len(operation["summary"]) <= 60 for operation in operations(document).values())
     tags = {tag["name"] for tag in document["tags"]}
     assert {tag for operation in operations(document).values() for tag in operation["tags"]} == tags
+
+
+def test_every_webhook_is_documented_with_its_headers(document: dict[str, Any]) -> None:
+    assert document.get("webhooks", {}).keys() == {*EVENTS, TEST}
+    signed = signing.headers(bytes(32), message_id="msg_1", timestamp=1, payload=b"")
+    for webhook in document["webhooks"].values():
+        assert {header["name"] for header in webhook["post"]["parameters"]} == signed.keys()
 
 
 def types_of(operation: dict[str, Any]) -> set[str]:

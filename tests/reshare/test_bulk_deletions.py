@@ -8,7 +8,7 @@ from django.utils import timezone
 from audit.models import Decision, Deletion, Event
 from audit.services import deletion_mark
 from keys import retention
-from keys.models import ApiUser, KeyShare, Operator, ShareExport, Stop
+from keys.models import ApiUser, KeyShare, Operator, ShareExport, Stop, WebhookEndpoint
 from keys.safeguards import stopping
 from peers.models import PeerParty
 from reshare.engine.deletions import open_row
@@ -19,6 +19,7 @@ from reshare.orders import bulk_deletions, moves
 from tests.audit.console import PASSWORD, client_of
 from tests.console import cases
 from tests.console.pages import visible
+from tests.contract import webhook_data
 from tests.decided import abort, decide
 from tests.peers.made import new_peer
 from tests.reshare.console import submit_decision
@@ -367,3 +368,12 @@ def test_heading_says_when_all_shares_are_erased(pending):
         assert "Finished" not in visible(client_of("viewer").get(url), "h1")
         deletion_mark(attempt=deletion.attempt, party=bytes(deletion.party), state="erased")
     assert visible(client_of("viewer").get(url), "h1") == "Finished: this vertex has erased 2 old shares."
+
+
+def test_first_operators_answer_sends_a_webhook_for_each_covered_deletion(pending, settings):
+    covered, with_other_change = [pending(), pending()], pending("abx")
+    settings.VERTEX_WEBHOOK_HOSTS = ["hooks.example"]
+    endpoint = WebhookEndpoint.objects.create(url="https://hooks.example/", events=["deletion.proposed"])
+    approve_without_pages([*covered, with_other_change])
+    sent = [webhook_data(delivery.payload)["reshare_id"] for delivery in endpoint.deliveries.all()]
+    assert sorted(sent) == sorted(str(row_of(deletion).get().id) for deletion in covered)

@@ -1,6 +1,5 @@
 """Tests of the webhooks of a reshare: each state and each deletion is sent once, in order, to the user's endpoints."""
 
-import json
 from typing import Any
 
 import pytest
@@ -9,7 +8,8 @@ from audit.models import Deletion
 from keys.models import WebhookDelivery, WebhookEndpoint
 from keys.sessions import services
 from reshare.engine.executor import advance
-from tests.decided import abort, confirm
+from tests.contract import webhook_data
+from tests.decided import abort, confirm, decide
 from tests.life import Party, Vertex
 from tests.reshare.requests import existing_request, new_quorum, request_fields, reshare
 
@@ -28,7 +28,7 @@ def new_endpoint(party: Party) -> WebhookEndpoint:
 def sent_data(endpoint: WebhookEndpoint, *names: str) -> list[dict[str, Any]]:
     """Return the data of the events with these names, in the order in which they were written."""
     rows = WebhookDelivery.objects.filter(endpoint=endpoint, event__in=names).order_by("created_at")
-    return [json.loads(row.payload)["data"] for row in rows]
+    return [webhook_data(row.payload) for row in rows]
 
 
 def test_completed_reshare_sends_its_states_and_deletions(vertex: Vertex) -> None:
@@ -69,6 +69,21 @@ def test_erasure_that_arrives_with_its_confirmation_sends_both(vertex: Vertex) -
     advance(bytes(rows[0].identity.public), bytes(rows[0].gid))
     sent = WebhookDelivery.objects.filter(endpoint=endpoint).order_by("created_at")
     assert [delivery.event for delivery in sent] == ["deletion.confirmed", "deletion.erased"]
+
+
+@pytest.mark.usefixtures("operators")
+def test_first_confirmation_tells_the_keys_user_that_a_second_is_awaited(vertex: Vertex, settings: Any) -> None:
+    old = vertex.keygen("ab", 2)
+    row = reshare(vertex, old, [], 2)[0]
+    own, other = map(new_endpoint, old)
+    deletion = Deletion.objects.get(key_id=old[0].key_id)
+    settings.VERTEX_TWO_PERSON = True
+    assert not decide("deletion", deletion.id, "operator:operator")
+    assert [delivery.event for delivery in own.deliveries.all()] == ["deletion.proposed"]
+    assert decide("deletion", deletion.id, "operator:approver")
+    [proposed] = sent_data(own, "deletion.proposed")
+    assert (proposed["reshare_id"], proposed["deletion_id"]) == (str(row.id), str(deletion.id))
+    assert sent_data(other, "deletion.proposed") == []
 
 
 def test_aborted_reshare_sends_its_states_and_no_deletion(vertex: Vertex) -> None:

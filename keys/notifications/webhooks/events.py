@@ -29,6 +29,7 @@ EVENTS = (
     "reshare.lost",
     "reshare.found",
     "deletion.pending",
+    "deletion.proposed",
     "deletion.confirmed",
     "deletion.erased",
     "decision.proposed",

@@ -25,6 +25,7 @@ from keys.notifications.webhooks.events import EVENTS, announce
 from keys.policies.check import policy_check
 from keys.tasks import send_task
 from tests.api import Api, error_of
+from tests.contract import webhook_data
 from tests.keys.conftest import NameServer
 from tests.keys.notifications.webhooks.receiver import Receiver, signature_is_valid
 from tests.keys.policed import SIGN, bind, rule
@@ -345,7 +346,7 @@ def test_end_of_an_operation_is_announced_without_its_result(alice: Api, receive
             assert not operations.finish(operation_id=operation.id, **outcome)
     payloads = [json.loads(each.payload) for each in WebhookDelivery.objects.order_by("created_at")]
     assert [each["type"] for each in payloads] == ["operation.finished"] * 2
-    sent = [each["data"] for each in payloads]
+    sent = [webhook_data(json.dumps(each)) for each in payloads]
     assert [(each["state"], each["status"], each["err_type"]) for each in sent] == [wanted for _, wanted in outcomes]
     assert {each["request_id"] for each in sent} == {"asked-1"}
     assert "hunter2" not in str(payloads)
@@ -359,6 +360,7 @@ def test_test_event_is_delivered_and_listed(alice: Api, bob: Api, receiver: Rece
     [request] = receiver.requests
     assert signature_is_valid(request, secret)
     assert not signature_is_valid(request, "whsec_" + base64.b64encode(bytes(32)).decode())
+    assert webhook_data(request.body.decode()) == {"endpoint_id": webhook_id}
     [line] = alice.call(f"GET /webhooks/{webhook_id}/deliveries").json()["results"]
     assert (line["delivery_id"], line["event"], line["state"]) == (delivery_id, "webhook.test", "delivered")
     for route in ("GET {}", "DELETE {}", "GET {}/deliveries", "POST {}/test"):
