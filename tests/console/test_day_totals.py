@@ -5,6 +5,7 @@ import re
 from collections import Counter
 from decimal import Decimal
 
+import msgspec
 import pytest
 
 from console.toolkit.wording.day_totals import RuledKey, totals_of_move
@@ -96,6 +97,9 @@ def test_rules_are_folded_only_if_every_limit_has_a_row(scene, operator, role, l
 @pytest.mark.long
 def test_each_key_adds_only_its_own_limit_and_only_if_it_can_pay(scene, operator):
     limited = policy_of(rule("transfers", "daily", **transfers({1: 10})["parameters"]))
-    keys = [scene.key(policy=limited), scene.key(), scene.key(policy=limited, scheme="ed25519")]
-    text = in_sight(operator.get(decision_page(scene.asked(scene.content("move", "abc", "abd", keys)))))
+    keys = [scene.key(policy=limited), scene.key(), scene.key(policy=limited, scheme="ed25519", public_key=bytes(32))]
+    content = scene.content("move", "abc", "abd", keys)
+    content.keys[2] = msgspec.structs.replace(content.keys[2], scheme="ed25519")
+    text = in_sight(operator.get(decision_page(scene.asked(content))))
+    assert "the quorum of 3 keys" in text
     assert "on Ethereum (chain 1), not counting 1 key without this limit 15 ETH 15 ETH, but 20 ETH" in text

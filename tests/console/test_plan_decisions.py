@@ -218,9 +218,9 @@ def test_keys_without_rules_come_first_and_have_no_callers(
     assert f"{CLOSED}: 1 of 2 keys." in text
     assert "signatures b and c, but only with 1 of 2 keys" in text
     assert text.index("Keys without rules 1: wallet 2") < text.index(RULE)
+    confirm(operator, plan, may_ask="nobody")
+    assert [each.statement["terms"]["callers"] for each in Decision.objects.filter(state="taken")] == [["b", "c"]]
     assert "The other keys keep the callers shown above" in text
-    assert "is approved" in confirm(operator, plan, may_ask="nobody")
-    assert Decision.objects.get(state="taken").statement["terms"]["callers"] == ["b", "c"]
 
 
 @pytest.mark.parametrize("others", [[], JUDGING])

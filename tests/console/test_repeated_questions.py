@@ -51,8 +51,9 @@ def test_rejection_does_not_hit_a_proposal_that_has_replaced_the_shown_one(limit
     key_policy_set(key_id=limited.pk, policy_id=None, actor="operator:operator")
     shown = filled(client.get(url))
     other = key_policy_set(key_id=limited.pk, policy_id=cases.policy("Other").pk, actor="operator:operator")
-    assert "the facts have changed" in visible(client.post(url, shown | REJECTION, follow=True), "body")
+    answer = client.post(url, shown | REJECTION, follow=True)
     assert Decision.objects.get(id=other.id).state == "proposed"
+    assert "the facts have changed" in visible(answer, "body")
 
 
 def test_rejection_of_the_shown_proposal_survives_a_change_of_its_facts(limited):

@@ -57,6 +57,16 @@ def test_all_holders_name_the_joiner_that_holds_the_confirmations(sites, rows):
     assert situation_of(row_at(sites, rows, "b")).phase == "finished"
 
 
+def test_list_names_the_same_silent_joiner_as_the_overview(sites, rows):
+    sites.down.add("d")
+    age(sites)
+    sites.vote(rows, "ac")
+    age(sites, timedelta(seconds=20))
+    sites.run()
+    for url in LISTS:
+        assert "Waiting for d, silent since" in visible(look(sites, "a", url)), url
+
+
 def test_holder_that_answers_late_is_no_longer_blamed(sites, rows):
     sites.down.add("d")
     sites.vote(rows, "a")
