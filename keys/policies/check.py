@@ -6,10 +6,9 @@ checks apply to it. A peer's call also needs the grant `callers`, which is check
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
-from datetime import datetime
-from typing import Any, NamedTuple
+from typing import Any
 from uuid import UUID
 
 from django.db import transaction
@@ -17,10 +16,18 @@ from django.db import transaction
 from audit import services as audit
 from audit.models import Decision
 from keys.effects import refused_effects
-from keys.models import KeyShare, Policy, Rule
-from keys.policies import approvals, callers, counts, queries
+from keys.models import KeyShare, Rule
+from keys.policies import approvals, callers, counts
 from keys.policies.approvals import NotApproved, Rejected
-from keys.policies.builtin import KINDS
+from keys.policies.bindings import (
+    Binding,
+    bindings_of,
+    each_rule_once,
+    is_approved,
+    needs_operators,
+    refusal_of,
+    usages_of,
+)
 from keys.policies.claims import Approval
 from keys.policies.counts import LimitExceeded, Planned, Usage
 from keys.policies.external import NoServerApproval, ServerBusy, ask_server
@@ -28,18 +35,9 @@ from keys.policies.request import Action, GuardedCall
 from keys.policies.rule_kind import SharedReason
 from keys.policies.signed_by import SignedBy, mark_unsigned, with_signers
 from keys.sessions.faults import AWAITS_OPERATORS, ExplainedRefusal
-from mpc.identity import decode_keygen_id, encode_keygen_id
 from vertex.error_codes import ErrorCode
 
 _BESIDE_CALL = ("asker", "request_signatures", "signed_by")  # a stored permit has these outside `asked`
-
-
-class Binding(NamedTuple):
-    """A rule, the policy that has it, and the time at which the database returned both."""
-
-    policy: Policy
-    rule: Rule
-    now: datetime
 
 
 @dataclass(frozen=True)
@@ -154,14 +152,14 @@ def policy_check(
     ``asker``: see `GuardedCall`.
     """
     call = GuardedCall.from_fields(share, action, fields, api_key, peer=peer, not_after=not_after, asker=asker)
-    bindings = _bindings(share)
+    bindings = bindings_of(share)
     with denials_recorded():
         _check_peers([call], bindings)
         call = _with_signers(call, bindings)
         _check_rules(call, bindings)
         planned = Planned() if planned is None else planned
-        operators = operators or (not decided and _needs_operators(call))
-        usages = _usages(call, bindings)
+        operators = operators or (not decided and needs_operators(call))
+        usages = usages_of(call, bindings)
         counts.inherit_marks(usages)
         with _limits_deny():
             new = counts.check_limits(usages, planned)
@@ -171,7 +169,7 @@ def policy_check(
                 approvals.request_approval(call, instead_of=[usage.rule for usage in holding])
         for usage in holding if not (operators or decided) else ():
             with _operators_deny(call, usage.rule):
-                if not _is_approved(usage):
+                if not is_approved(usage):
                     approvals.request_approval(call, usage.rule)
                 if planned.has_other_nonce(usage) and not counts.is_repetition(usage):
                     raise NotApproved(
@@ -179,16 +177,16 @@ def policy_check(
                     )
     planned.add(new)
     planned.add_approvals(holding)
-    return Permit(call, operators, decided, servers=bool(_each_rule_once(bindings, external=True)))
+    return Permit(call, operators, decided, servers=bool(each_rule_once(bindings, external=True)))
 
 
 def check_again(permit: Permit) -> list[Binding]:
     """Check a call against its present policies, and return their rules. Raise Denied if they refuse the call."""
-    bindings = _bindings(permit.call.share)
+    bindings = bindings_of(permit.call.share)
     with denials_recorded():
         _check_peers([permit.call], bindings)
         _check_rules(permit.call, bindings)
-        if not (permit.operators or permit.decided) and _needs_operators(permit.call):
+        if not (permit.operators or permit.decided) and needs_operators(permit.call):
             raise Denied(
                 permit.call,
                 None,
@@ -204,7 +202,7 @@ def ask_rule_servers(permit: Permit, *, by_worker: bool = False) -> Permit:
     Raise Denied if a rule or a server refuses the call. Must not run inside a transaction.
     """
     approved_until: dict[str, int] = {}
-    for _, rule, _ in _each_rule_once(check_again(permit), external=True):
+    for _, rule, _ in each_rule_once(check_again(permit), external=True):
         with denials_recorded():
             try:
                 approved_until[str(rule.pk)] = ask_server(rule, permit.call, by_worker=by_worker)
@@ -220,7 +218,7 @@ def use_permits(permits: Sequence[Permit]) -> list[tuple[GuardedCall, Decision]]
     Call this in the transaction in which the calls take effect. If this raises Denied, roll the transaction back.
     A reshare uses up its counts and its operators' approval later. Return the used approvals with their calls.
     """
-    bindings = _bindings(permits[0].call.share, lock=True)
+    bindings = bindings_of(permits[0].call.share, lock=True)
     _check_peers((permit.call for permit in permits), bindings)
     for permit in permits:
         _check_rules(permit.call, bindings)
@@ -228,10 +226,10 @@ def use_permits(permits: Sequence[Permit]) -> list[tuple[GuardedCall, Decision]]
     usages: list[Usage] = []
     for_two: list[GuardedCall] = []
     for permit in permits:
-        operators = permit.operators or (not permit.decided and _needs_operators(permit.call))
+        operators = permit.operators or (not permit.decided and needs_operators(permit.call))
         replaced = operators or permit.decided  # the decision of two operators replaces the approvals of rules
         usages += [
-            usage for usage in _usages(permit.call, bindings) if not (replaced and isinstance(usage.claim, Approval))
+            usage for usage in usages_of(permit.call, bindings) if not (replaced and isinstance(usage.claim, Approval))
         ]
         for_two += [permit.call] if operators and not permit.decided else []
     with _limits_deny():
@@ -259,7 +257,7 @@ def check_dealing(permit: Permit, session_id: UUID) -> None:
 
     A reshare, and a refresh with an `asker`, count only now, so that a room to which a party never comes costs nothing.
     """
-    usages = filter(_counts_when_dealing, _usages(permit.call, check_again(permit)))
+    usages = filter(_counts_when_dealing, usages_of(permit.call, check_again(permit)))
     if permit.operators and not permit.decided:
         with denials_recorded(), _operators_deny(permit.call, None):
             approvals.find_approval(permit.call)
@@ -283,58 +281,11 @@ def _counts_when_dealing(usage: Usage) -> bool:
     return (usage.call.counts_apart or usage.call.action == "reshare") and not isinstance(usage.claim, Approval)
 
 
-def explain(*, share: KeyShare, action: Action, fields: Mapping[str, Any]) -> list[tuple[Policy, Rule, str | None]]:
-    """Return the reason, if any, why each rule would refuse a call. Rule servers are asked, operators are not."""
-    call = GuardedCall.from_fields(share, action, fields)
-    return [(binding.policy, binding.rule, _reason_now(call, binding)) for binding in _bindings(share)]
-
-
-def awaited_approval(*, share: KeyShare, action: Action, fields: Mapping[str, Any], api_key: str = "") -> str | None:
-    """Return why a call would wait for operators whatever its rules say, or None. Operators are not asked.
-
-    `fields` are the unvalidated body of the request. If those of a reshare describe no quorum, no approval covers it.
-    """
-    if action in ("export", "backup") or (action == "delete" and share.state == KeyShare.State.ACTIVE):
-        approved = {"key_id": share.id} | ({"export_to": fields.get("export_to")} if action == "export" else {})
-        with suppress(NotApproved):
-            approvals.find_approval(GuardedCall.from_fields(share, action, approved, api_key))
-            return None
-        return f"two operators must approve each request to {'back up' if action == 'backup' else action} this key"
-    if not _needs_operators(GuardedCall.from_fields(share, action, fields)):
-        return None
-    with suppress(KeyError, TypeError, ValueError, NotApproved):
-        parties = {decode_keygen_id(str(text)) for text in fields["keygen_ids"]}
-        role = fields.get("role", "existing")
-        parties |= {bytes(share.identity.public)} if role == "existing" else set()
-        quorum = {"keygen_ids": list(map(encode_keygen_id, sorted(parties))), "new_threshold": fields["new_threshold"]}
-        approvals.find_approval(GuardedCall.from_fields(share, action, {"key_id": share.id, "role": role, **quorum}))
-        return None
-    return "two operators must approve the new quorum, unless the key has policies that all list reshare in `allows`"
-
-
 def refusal_now(share: KeyShare, action: Action, fields: Mapping[str, Any], *, asker: str = "") -> str:
     """Return the reason why a built-in rule would refuse this call because of its fields or the time, or empty text."""
     call = GuardedCall.from_fields(share, action, fields, asker=asker)
-    refused = ((binding, _refusal(call, binding)) for binding in _bindings(share))
+    refused = ((binding, refusal_of(call, binding)) for binding in bindings_of(share))
     return next((f"rule {binding.rule.name}: {reason}" for binding, reason in refused if reason is not None), "")
-
-
-def _bindings(share: KeyShare, *, lock: bool = False) -> list[Binding]:
-    """Return the rules of a key's policy and of its user's, ordered by the names of policies and rules.
-
-    With ``lock``, nobody can change the policies or give the user another one until the commit.
-    """
-    if share.policy_id is None and (queries.lock_user(share.user_id) if lock else share.user.default_policy_id) is None:
-        return []
-    if lock:
-        queries.lock_policies_later(share.policy_id, share.user_id)
-    return [Binding(*row) for row in queries.rules_of_policies(share.policy_id, share.user_id)]
-
-
-def _each_rule_once(bindings: Iterable[Binding], *, external: bool) -> list[Binding]:
-    """Return one binding of each external or each built-in rule, always in the same order."""
-    found = {binding.rule.pk: binding for binding in bindings if (binding.rule.kind == Rule.EXTERNAL) == external}
-    return [found[identifier] for identifier in sorted(found)]
 
 
 def _check_peers(calls: Iterable[GuardedCall], bindings: Sequence[Binding]) -> None:
@@ -358,53 +309,20 @@ def _with_signers(call: GuardedCall, bindings: Sequence[Binding]) -> GuardedCall
     """Return the call with its signers."""
     if not call.request_signatures:
         return call
-    rules = [rule for _, rule, _ in _each_rule_once(bindings, external=False) if rule.kind == SignedBy.name]
+    rules = [rule for _, rule, _ in each_rule_once(bindings, external=False) if rule.kind == SignedBy.name]
     return with_signers(call, rules, bindings[0].now) if rules else call
 
 
 def _check_rules(call: GuardedCall, bindings: Iterable[Binding]) -> None:
     """Raise Denied if a rule refuses the call because of its fields or the time."""
     for binding in bindings:
-        if (reason := _refusal(call, binding)) is not None:
+        if (reason := refusal_of(call, binding)) is not None:
             raise Denied(call, binding.rule, reason)
-
-
-def _refusal(call: GuardedCall, binding: Binding) -> str | None:
-    policy, rule, now = binding
-    if rule.kind == Rule.EXTERNAL:
-        return None
-    if call.action != "reshare" and not call.is_operators_backup and _escapes_rule(call, binding):
-        fault = f"{call.action} could bypass this rule, and policy {policy.name} doesn't allow {call.action}"
-        other_way = ", or back up the share on the key's page" if call.action == "backup" else ""
-        return f"{fault}. Operators can replace it with a policy that lists {call.action} in `allows`{other_way}"
-    return KINDS[rule.kind].refusal(call, rule.parameters, now)
-
-
-def _escapes_rule(call: GuardedCall, binding: Binding) -> bool:
-    """Return whether a call gives the key to a holder who could sign without this rule.
-
-    Return False if the policy explicitly allows such calls.
-    """
-    policy, rule, _ = binding
-    if call.action not in Policy.GRANTED or call.action in policy.allows:
-        return False
-    return KINDS[rule.kind].binds_signatures(call, rule.parameters)
-
-
-def _needs_operators(call: GuardedCall) -> bool:
-    """Return whether the call is a reshare that the key's policies don't explicitly allow, or the key has none.
-
-    Operators must approve it first, because nothing takes a share back once it is dealt.
-    """
-    if call.action != "reshare":
-        return False
-    share = call.share
-    return bool(share.received_policies) or not queries.all_allow(call.action, share.policy_id, share.user_id)
 
 
 def _check_server_approvals(permit: Permit, bindings: Iterable[Binding]) -> None:
     """Raise Denied if a rule server's approval has expired, or is missing because the rule was added meanwhile."""
-    for _, rule, now in _each_rule_once(bindings, external=True):
+    for _, rule, now in each_rule_once(bindings, external=True):
         if permit.approved_until.get(str(rule.pk), 0) < now.timestamp():
             raise Denied(
                 permit.call,
@@ -412,27 +330,6 @@ def _check_server_approvals(permit: Permit, bindings: Iterable[Binding]) -> None
                 "the rule server's approval is missing or has expired: retry the request",
                 code=ErrorCode.APPROVAL_REQUIRED,
             )
-
-
-def _usages(call: GuardedCall, bindings: Iterable[Binding]) -> list[Usage]:
-    """Return the parts of limits and the approvals that the call needs, unless it is a repetition."""
-    return [
-        Usage(call, rule, claim, int(now.timestamp()))
-        for _, rule, now in _each_rule_once(bindings, external=False)
-        for claim in KINDS[rule.kind].claims(call, rule.parameters)
-    ]
-
-
-def _is_approved(usage: Usage) -> bool:
-    """Return whether an operator has approved the call, or an equal signature. Raise NotApproved after a rejection."""
-    try:
-        approvals.find_approval(usage.call, usage.rule)
-    except Rejected:
-        raise
-    except NotApproved:
-        # Read this last, because an equal request may have used the approval a moment ago.
-        return counts.is_repetition(usage)
-    return True
 
 
 @contextmanager
@@ -450,24 +347,3 @@ def _operators_deny(call: GuardedCall, rule: Rule | None) -> Iterator[None]:
     except NotApproved as missing:
         code = None if isinstance(missing, Rejected) else ErrorCode.APPROVAL_REQUIRED
         raise Denied(call, rule, str(missing), missing.decision, waits=missing.waits, code=code) from missing
-
-
-def _reason_now(call: GuardedCall, binding: Binding) -> str | None:
-    """Return the reason why one rule would refuse a call now, or None if the call would pass.
-
-    Nothing is counted or used up.
-    """
-    rule = binding.rule
-    try:
-        if (reason := _refusal(call, binding)) is not None:
-            return str(reason)
-        if rule.kind == Rule.EXTERNAL:
-            ask_server(rule, call, dry_run=True)
-            return None
-        for usage in _usages(call, [binding]):
-            counts.check_limits([usage], Planned())
-            if isinstance(usage.claim, Approval) and not _needs_operators(call) and not _is_approved(usage):
-                approvals.find_approval(call, rule)
-    except (LimitExceeded, NotApproved, NoServerApproval) as refused:
-        return str(refused)
-    return None

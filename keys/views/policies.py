@@ -16,7 +16,7 @@ from keys.chains.table import is_recognised, read_request
 from keys.effects import stored_effects
 from keys.models import KeyShare, Policy, Rule, Scheme
 from keys.policies import attaching, editing, owners, received_rules, schedules
-from keys.policies.check import awaited_approval, explain
+from keys.policies.dry_runs import awaited_approval, explain
 from keys.selectors import fields_of
 from keys.serializers.policies import (
     BuiltInRuleSerializer,

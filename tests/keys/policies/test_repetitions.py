@@ -13,7 +13,8 @@ from audit.models import Decision, Event
 from keys import retention
 from keys.models import ApiUser, CountedRequest, KeyShare, PartyIdentity, Rule, RuleCount
 from keys.policies import attaching, editing
-from keys.policies.check import Denied, explain, policy_check, use_permits
+from keys.policies.check import Denied, policy_check, use_permits
+from keys.policies.dry_runs import explain
 from keys.safeguards.stopping import stop
 from keys.sessions import worker
 from tests.keys.policed import SIGN, Fields, bind, decide_waiting_call, passes, policy_of, rule

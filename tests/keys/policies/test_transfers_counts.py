@@ -7,8 +7,9 @@ from django.db import transaction
 from django.db.models import F
 
 from keys.models import CountedRequest, KeyShare, RuleCount
-from keys.policies.check import Denied, explain
+from keys.policies.check import Denied
 from keys.policies.counts import ONCE_WITHIN
+from keys.policies.dry_runs import explain
 from tests.keys.policed import Fields, bind, passes, policy_of, rule
 from tests.keys.policies.daily_limits import (
     LIMITED,

@@ -9,7 +9,7 @@ OUTSIDER = "create_keys holders=ab\nrefresh\nsteal at=b"
 INSIDER = "create_keys holders=abc\nrefresh\nsteal at=b holder=a"
 
 # Each guard is a function, and what replaces it when it is removed.
-APPROVAL = "keys.policies.check._needs_operators", lambda call: False
+APPROVAL = "keys.policies.check.needs_operators", lambda call: False
 NO_LONE_SIGNER = "reshare.protocol.recipients.newly_signing_alone", lambda old, new: []
 PROOF_IN_HELLO = "mpc.reshare.unproved_parties", lambda *arguments: ()
 FRESH_PROOF = "mpc.quorums._proof_context", lambda gid, *occasion: gid
