@@ -5,7 +5,7 @@ from typing import Any
 from uuid import UUID
 
 from keys.names import verified_names
-from reshare.history.selectors import Account, accounts_of
+from reshare.history.selectors import ReshareAccount, accounts_of
 from reshare.models import Reshare
 from reshare.proofs.conduct import OldShare
 
@@ -29,7 +29,7 @@ def erasures_of(key_ids: Collection[str]) -> dict[str, dict[str, Any]]:
     }
 
 
-def _awaited(account: Account) -> list[str]:
+def _awaited(account: ReshareAccount) -> list[str]:
     """Return the holders whose old share may still exist. A receipt may be about a restored copy, or may be forged."""
     if account.reshare.state not in (*ERASING, Reshare.State.CLEAN):
         return []

@@ -23,7 +23,7 @@ from mpc.identity import encode_keygen_id
 from reshare.engine.recovery_options import options_for
 from reshare.history.events import quorums_of
 from reshare.history.reasons import GivenWaiver, OwnDecision
-from reshare.history.selectors import Account, Participant, account_of
+from reshare.history.selectors import Participant, ReshareAccount, account_of
 from reshare.history.timeline import timeline_of
 from reshare.models import Reshare
 from reshare.orders import decisions
@@ -78,7 +78,7 @@ def reshare_of(rows: QuerySet[Reshare], name: str, *, decision: str | None = Non
     return next((row for row in found if decisions.CHOICES[decision].refusal(row) is None), found[0])
 
 
-def progress(account: Account) -> dict[str, Any]:
+def progress(account: ReshareAccount) -> dict[str, Any]:
     """Return which receipts each party has signed, and how many are still needed.
 
     These are the counts of the commit rule, so `confirmed` includes the holders that only followed.
@@ -172,7 +172,11 @@ def _situation(situation: Situation, names: Mapping[str, str]) -> dict[str, Any]
 
 
 def reshare_detail(
-    row: Reshare, account: Account | None = None, *, with_reasons: bool = False, situation: Situation | None = None
+    row: Reshare,
+    account: ReshareAccount | None = None,
+    *,
+    with_reasons: bool = False,
+    situation: Situation | None = None,
 ) -> dict[str, Any]:
     """Return the data of one reshare for its own page: quorums, progress, decisions, and how long nobody could sign.
 

@@ -76,7 +76,7 @@ class Participant:
 
 
 @dataclass(frozen=True)
-class Account:
+class ReshareAccount:
     """A reshare, its parties, and the receipts that count for it. Each list of strings has keygen ids."""
 
     reshare: Reshare
@@ -127,12 +127,12 @@ class _Evidence:
     claims: list[Claim] = field(default_factory=list)
 
 
-def account_of(row: Reshare) -> Account:
+def account_of(row: Reshare) -> ReshareAccount:
     """Return the account of a reshare."""
     return accounts_of([row])[0]
 
 
-def accounts_of(rows: Sequence[Reshare], *, with_new_shares: bool = True) -> list[Account]:
+def accounts_of(rows: Sequence[Reshare], *, with_new_shares: bool = True) -> list[ReshareAccount]:
     """Return the account of each reshare. Load the rows with their `identity`.
 
     Without `with_new_shares`, the accounts lack the STORED receipts, which take a query and milliseconds to verify. The
@@ -142,12 +142,12 @@ def accounts_of(rows: Sequence[Reshare], *, with_new_shares: bool = True) -> lis
         return []
     evidence, records = _evidence([row for row in rows if row.rid]), decisions_about_each([row.id for row in rows])
     return [
-        Account(row, *_participants(row, evidence[bytes(row.gid or b"")], found, with_new_shares), reasons)
+        ReshareAccount(row, *_participants(row, evidence[bytes(row.gid or b"")], found, with_new_shares), reasons)
         for row, found, reasons in zip(rows, records, reasons_for(rows, records), strict=True)
     ]
 
 
-def destroyed_new_shares(account: Account) -> set[str]:
+def destroyed_new_shares(account: ReshareAccount) -> set[str]:
     """Return the holders that have destroyed the new shares of an aborted or superseded reshare."""
     row = account.reshare
     if row.state not in (State.ABORTED, State.SUPERSEDED):

@@ -6,7 +6,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, FAILED, STORED
-from reshare.history.selectors import Account, Participant
+from reshare.history.selectors import Participant, ReshareAccount
 from reshare.models import Reshare
 from reshare.proofs.conduct import OldShare, Vote
 
@@ -50,7 +50,7 @@ class Entry(NamedTuple):
     party: Participant | None = None
 
 
-def timeline_of(account: Account) -> list[Entry]:
+def timeline_of(account: ReshareAccount) -> list[Entry]:
     """Return the steps that this vertex has evidence of, the earliest first."""
     row = account.reshare
     stored = [party.received[STORED] for party in account.participants if STORED in party.received]

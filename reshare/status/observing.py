@@ -12,7 +12,7 @@ from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, PROMISED, STORED
 from mpc.identity import decode_keygen_id, encode_keygen_id
 from reshare.engine.alarms import Alarm
 from reshare.evidence.counting import attempt_of
-from reshare.history.selectors import Account, account_of, accounts_of, destroyed_new_shares
+from reshare.history.selectors import ReshareAccount, account_of, accounts_of, destroyed_new_shares
 from reshare.ledger.absent_holders import Absences, absences_of
 from reshare.models import Reshare, SharingOrder
 from reshare.orders import rescue
@@ -41,7 +41,7 @@ State = Reshare.State
 _UNFINISHED = (*Reshare.OPEN, State.COMPLETE)
 
 
-def situation_of(row: Reshare, account: Account | None = None) -> Situation:
+def situation_of(row: Reshare, account: ReshareAccount | None = None) -> Situation:
     """Return where a reshare stands, with all actions that can succeed."""
     return situation(_observe(account or account_of(row), _accepted_orders(row)))
 
@@ -80,7 +80,7 @@ def _accepted_orders(row: Reshare) -> Iterator[Action]:
         yield Action.RESCUE
 
 
-def _observe(account: Account, orders: Iterable[Action] = ()) -> Observation:
+def _observe(account: ReshareAccount, orders: Iterable[Action] = ()) -> Observation:
     """`orders` are the accepted actions other than confirming and rejecting."""
     row, me = account.reshare, encode_keygen_id(bytes(account.reshare.identity.public))
     is_open, is_silent = row.state in Reshare.OPEN, Alarm.HOLDER_SILENT in row.alarms
@@ -108,7 +108,7 @@ def _observe(account: Account, orders: Iterable[Action] = ()) -> Observation:
     )
 
 
-def _votes(account: Account, losses: Iterable[ShareHolder]) -> Votes:
+def _votes(account: ReshareAccount, losses: Iterable[ShareHolder]) -> Votes:
     def signers(kind: str) -> list[str]:
         return [party.keygen_id for party in account.old_holders if kind in party.received]
 
@@ -123,7 +123,7 @@ def _votes(account: Account, losses: Iterable[ShareHolder]) -> Votes:
     )
 
 
-def _new_shares(account: Account) -> NewShares:
+def _new_shares(account: ReshareAccount) -> NewShares:
     row = account.reshare
     destroyed = destroyed_new_shares(account)
     return NewShares(
@@ -138,14 +138,14 @@ def _new_shares(account: Account) -> NewShares:
     )
 
 
-def _has_failed(account: Account) -> bool:
+def _has_failed(account: ReshareAccount) -> bool:
     """Return whether a new holder has failed. A leaver signs no FAILED, so it also goes by its own protocol run."""
     if any(party.new_share == "failed" for party in account.participants):
         return True
     return account.reshare.run == Reshare.Run.FAILED and not account.stored
 
 
-def _since(account: Account) -> datetime | None:
+def _since(account: ReshareAccount) -> datetime | None:
     """Return when the reshare reached its state.
 
     The vote begins when the last new share is stored, and the erasure with the last confirmation that it needs.

@@ -6,7 +6,7 @@ from datetime import datetime
 
 from audit.models import Deletion
 from reshare.history.reasons import OwnDecision
-from reshare.history.selectors import Account, Participant, accounts_of
+from reshare.history.selectors import Participant, ReshareAccount, accounts_of
 from reshare.history.timeline import vote_time
 from reshare.models import Reshare
 from reshare.possession.old_quorum import old_quorums_now
@@ -28,7 +28,7 @@ class OldShareRow:
     """
 
     deletion: Deletion
-    account: Account | None = None
+    account: ReshareAccount | None = None
     party: Participant | None = None
     loss: Loss | None = None
 
@@ -109,7 +109,7 @@ def rows_of(deletions: Sequence[Deletion]) -> list[OldShareRow]:
     """Return a row for each deletion, with a fixed number of queries."""
     reshares = Reshare.objects.filter(rid__in={bytes.fromhex(deletion.attempt) for deletion in deletions})
     rows = list(reshares.select_related("identity", "old_share").defer("hellos", "old_share__sealed_share"))
-    found: dict[tuple[str, str], tuple[Account, Participant, Loss | None]] = {}
+    found: dict[tuple[str, str], tuple[ReshareAccount, Participant, Loss | None]] = {}
     for account, quorum in zip(accounts_of(rows, with_new_shares=False), old_quorums_now(rows), strict=True):
         losses = {holder.keygen_id: holder.loss for holder in quorum.losses}
         for party in account.old_holders:  # a vertex can have several parties, and each has a row of the reshare

@@ -25,7 +25,7 @@ from console.toolkit.wording.summaries import asker
 from keys.erasures.facts import NO_STATEMENT
 from keys.receipts.signed import DELETED
 from reshare.history.reasons import Reasons
-from reshare.history.selectors import ERASED, Account, Participant, destroyed_new_shares
+from reshare.history.selectors import ERASED, Participant, ReshareAccount, destroyed_new_shares
 from reshare.history.timeline import Step, timeline_of
 from reshare.models import Reshare
 from reshare.proofs.conduct import ErasureCause, OldShare, Vote
@@ -123,7 +123,7 @@ class TimelineRow(NamedTuple):
 class AccountTexts:
     """The texts about a reshare. `names` are the vertices' names by keygen id."""
 
-    account: Account
+    account: ReshareAccount
     names: Mapping[str, str]
 
     @property

@@ -10,7 +10,7 @@ from console.toolkit.wording.labels import Fact, Text, badge, counted
 from console.toolkit.wording.parties import holder_label
 from keys import clock
 from reshare.evidence.counting import attempt_of
-from reshare.history.selectors import Account
+from reshare.history.selectors import ReshareAccount
 from reshare.models import Reshare
 from reshare.possession.messages import ShareState
 from reshare.possession.status import Loss, ShareHolder, holders_now, shares_left
@@ -59,7 +59,7 @@ def may_destroy_backups(row: Reshare, holders: Sequence[ShareHolder]) -> bool:
 class NewHolderTexts:
     """The texts about a reshare's new holders. `names` are the vertices' names by keygen id."""
 
-    account: Account
+    account: ReshareAccount
     names: Mapping[str, str]
 
     @cached_property

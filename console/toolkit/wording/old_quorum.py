@@ -10,7 +10,7 @@ from console.toolkit.wording.labels import Text, counted
 from console.toolkit.wording.parties import parties_text
 from keys.receipts.signed import ABORTED, CONFIRMED, DELETED
 from reshare.evidence.preimages import absent_parties
-from reshare.history.selectors import Account
+from reshare.history.selectors import ReshareAccount
 from reshare.models import Reshare
 from reshare.possession.old_quorum import SILENT, OldQuorum, loss_data
 from reshare.possession.selectors import open_old_quorum
@@ -38,7 +38,7 @@ def claims_text(losses: Iterable[tuple[str, str]], names: Mapping[str, str]) -> 
 class OldQuorumTexts:
     """The texts about the lost old shares of a reshare. `names` are the vertices' names by keygen id."""
 
-    account: Account
+    account: ReshareAccount
     situation: Situation
     names: Mapping[str, str]
 

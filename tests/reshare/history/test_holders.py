@@ -6,7 +6,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from keys.receipts.signed import Receipt
-from reshare.history.selectors import Account, Participant
+from reshare.history.selectors import Participant, ReshareAccount
 from reshare.history.timeline import timeline_of
 from reshare.models import Reshare
 from reshare.proofs import outcomes
@@ -73,5 +73,5 @@ def test_receipts_that_arrive_together_show_no_erasure_before_the_confirmations(
     times = (NOW + timedelta(milliseconds=number) for number in range(4))
     erased = Conduct(Vote.CONFIRMED, {}, OldShare.ERASED), OldShare.ERASED
     parties = [Participant(x, False, False, {"CONFIRMED": next(times), "DELETED": next(times)}, *erased) for x in "ab"]
-    steps = [entry.step for entry in timeline_of(Account(Reshare(), parties))]
+    steps = [entry.step for entry in timeline_of(ReshareAccount(Reshare(), parties))]
     assert steps == ["confirmed", "confirmed", "erased", "erased"]
