@@ -1,6 +1,6 @@
 """The page on which operators confirm or reject the deletion of one old share."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any, Self
@@ -12,8 +12,10 @@ from django.template.response import TemplateResponse
 from django.utils.html import format_html
 
 from audit.models import Decision, Deletion
+from audit.risks import Risk
 from audit.services import DeleteShare
 from audit.services.agreement import AnswerEffect
+from audit.services.decisions import REQUEST_REASON
 from audit.statement import DeletionStatement
 from console.pages.decisions import DecisionPage
 from console.pages.holds import ask_on_opening, has_silent_old_holder, old_losses_of, options_of, texts_of
@@ -23,7 +25,7 @@ from console.toolkit.wording.accounts import AccountTexts, asked_by_text
 from console.toolkit.wording.labels import Text, as_sentence
 from console.toolkit.wording.parties import holder_label
 from console.toolkit.wording.situations import AFTER_SECOND_OPERATOR
-from console.toolkit.wording.summaries import Case, DecisionTexts, readings_of
+from console.toolkit.wording.summaries import Case, DecisionTexts, Sections, readings_of
 from peers.models import Plan
 from peers.plans.facts import reason_of
 from peers.plans.state import read
@@ -126,6 +128,22 @@ class Layout:
         return f"{self.is_running} {self.asks} {self.has_form} {self.folds_form} {self.opens_options}"
 
 
+@dataclass(frozen=True, kw_only=True)
+class ChangeTexts:
+    """What a deletion's page says about the change in its statement."""
+
+    statement: DeletionStatement
+    names: Mapping[str, str]
+    heading: Text
+    signing: str
+    gets_no_share: bool
+    stakes: Text  # empty once the operators have decided
+    warnings: Sequence[Risk]
+    sections: Sections
+    asked_by: Text
+    earlier_decisions: Sequence[OwnDecision]
+
+
 def deletion_view(request: HttpRequest, deletion: Deletion, admin_context: dict[str, Any]) -> HttpResponse:
     """Show a deletion's page, and carry out the operator's answer."""
     page = DeletionPage(request, kind=DeleteShare.name, subject=str(deletion.pk)) if deletion.own else None
@@ -136,15 +154,21 @@ def deletion_view(request: HttpRequest, deletion: Deletion, admin_context: dict[
     ask_on_opening(request, Reshare.objects.filter(rid=bytes.fromhex(deletion.attempt)))
     texts = page.texts if page else _texts_about(deletion)
     layout = Layout.of(deletion, page, texts)
+    change = _change_texts(deletion, page, texts, layout)
     context = {
         **admin_context,
         **(page.context() if page and layout.has_form else {}),
-        **_about_change(deletion, page, texts, layout),
-        **(_about_reshare(deletion, texts) if texts else {}),
         "title": "Deletion of an old share",
         "layout": layout,
         "is_running": layout.is_running,
         "deletion": deletion,
+        "change": change,
+        "names": change.names,
+        "texts": texts,
+        "reshare": texts.account.reshare if texts else None,
+        "request_reason": _request_reason(deletion) if texts and deletion.own else None,
+        "old_losses": old_losses_of(texts, _own_deletion(deletion)) if texts else None,
+        "options": options_of(texts) if texts and deletion.own else (),
         "past": deletion if deletion.decided_by else None,
         "first": _ended_proposal(deletion),
         "in_bulk": covered_items().filter(deletion=deletion).first() if layout.asks else None,
@@ -159,10 +183,9 @@ def _texts_about(deletion: Deletion) -> AccountTexts | None:
     return texts_of(row) if row is not None else None
 
 
-def _about_change(
+def _change_texts(
     deletion: Deletion, page: DeletionPage | None, texts: AccountTexts | None, layout: Layout
-) -> dict[str, Any]:
-    """Return the template's variables about what the deletion's statement says."""
+) -> ChangeTexts:
     statement, proposal = DeletionStatement.parse(deletion.statement), page.proposal if page else None
     case = Case.of(proposal) if proposal is not None else Case(DeleteShare.name, str(deletion.pk), {})
     reasons = texts.account.reasons if texts else Reasons(deletion.requested_by)
@@ -171,18 +194,18 @@ def _about_change(
     (reading,) = readings_of([replace(case, statement=deletion.statement, is_open=is_open)], people)
     names = with_signed(reading.case.names, reading.case.loaded["signed"])
     stays = any(names.get(party) == settings.VERTEX_NAME for party in statement.new.parties)
-    return {
-        **reading.sections()._asdict(),
-        "heading": reading.heading if layout.asks else _outcome(deletion, statement, reading, texts),
-        "signing": _signing_text(statement),
-        "gets_no_share": layout.asks and not stays,
-        "stakes": reading.stakes if layout.asks else "",
-        "warnings": reading.page_warnings(),
-        "asked_by": asked_by_text(reasons, names),
-        "earlier_decisions": _earlier(reasons) if deletion.own else (),
-        "statement": statement,
-        "names": names,
-    }
+    return ChangeTexts(
+        statement=statement,
+        names=names,
+        heading=reading.heading if layout.asks else _outcome(deletion, statement, reading, texts),
+        signing=_signing_text(statement),
+        gets_no_share=layout.asks and not stays,
+        stakes=reading.stakes if layout.asks else "",
+        warnings=reading.page_warnings(),
+        sections=reading.sections(),
+        asked_by=asked_by_text(reasons, names),
+        earlier_decisions=_earlier(reasons) if deletion.own else (),
+    )
 
 
 def _signing_text(statement: DeletionStatement) -> str:
@@ -213,20 +236,16 @@ def _fate(keygen_id: str, texts: AccountTexts) -> Text:
     return format_html("{} {}", fate, texts.share_note(party)) if party and party.erasure_cause else fate
 
 
-def _about_reshare(deletion: Deletion, texts: AccountTexts) -> dict[str, Any]:
-    """Return the template's variables about where the reshare stands."""
-    row = texts.account.reshare
-    own = deletion if deletion.own else Deletion.objects.filter(attempt=deletion.attempt, own=True).first()
-    rooms = Reshare.objects.filter(rid=row.rid).values("session__room")
-    plans = Plan.objects.filter(keys__share=deletion.key_id, keys__room__in=rooms)
-    plan = plans.exclude(reason="").first() if deletion.own else None
-    return {
-        **(reason_of(read(plan)) if plan is not None else {}),
-        "texts": texts,
-        "reshare": row,
-        "old_losses": old_losses_of(texts, own),
-        "options": options_of(texts) if deletion.own else (),
-    }
+def _own_deletion(deletion: Deletion) -> Deletion | None:
+    """Return the deletion of this vertex's old share in the same reshare."""
+    return deletion if deletion.own else Deletion.objects.filter(attempt=deletion.attempt, own=True).first()
+
+
+def _request_reason(deletion: Deletion) -> Mapping[str, str] | None:
+    """Return the reason that the initiator gave, if the reshare was requested through one vertex."""
+    rooms = Reshare.objects.filter(rid=bytes.fromhex(deletion.attempt)).values("session__room")
+    plan = Plan.objects.filter(keys__share=deletion.key_id, keys__room__in=rooms).exclude(reason="").first()
+    return reason_of(read(plan)).get(REQUEST_REASON) if plan is not None else None
 
 
 def _earlier(reasons: Reasons) -> Sequence[OwnDecision]:
