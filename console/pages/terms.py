@@ -132,6 +132,7 @@ class TermsPage(DecisionPage):
 
     def context(self) -> dict[str, Any]:
         context = super().context() | {
+            "has_form_beside": True,
             "has_terms": self.terms is not None,
             "terms_form": self.terms_form,
             "callers_form": self.callers_form,

@@ -35,6 +35,12 @@ def test_move_fits_into_two_screens_and_a_keys_answers_into_one(browser, pages):
             assert bottom(page, "html") <= 1200, name
 
 
+def test_form_of_a_move_is_on_a_desktops_first_screen(browser, pages):
+    for name, page in opened(browser, {name: pages[name] for name in pages if name.startswith("move")}):
+        page.set_viewport_size(DESKTOP)
+        assert bottom(page, "#decide") <= DESKTOP["height"], name
+
+
 def test_link_to_a_section_of_a_key_opens_its_tab(browser, pages):
     for _, page in opened(browser, {"key": pages["healthy_key"]}):
         for section, tab in {"ledger": "Recovery", "generations": "History", "bitcoin": "Addresses"}.items():

@@ -220,7 +220,7 @@ def test_keys_without_rules_come_first_and_have_no_callers(
     assert text.index("Keys without rules 1: wallet 2") < text.index(RULE)
     confirm(operator, plan, may_ask="nobody")
     assert [each.statement["terms"]["callers"] for each in Decision.objects.filter(state="taken")] == [["b", "c"]]
-    assert "The other keys keep the callers shown above" in text
+    assert "The other keys keep the callers on this page" in text
 
 
 @pytest.mark.parametrize("others", [[], JUDGING])

@@ -230,7 +230,7 @@ class CallersChoiceForm(forms.Form):
         super().__init__(data)
         if callers:
             field: Any = self.fields["may_ask"]
-            nobody = "No peer, for the keys without callers. The other keys keep the callers shown above."
+            nobody = "No peer, for the keys without callers. The other keys keep the callers on this page."
             field.choices = [("nobody", nobody), *field.choices[1:]]
 
     def wants_peers(self) -> bool:
