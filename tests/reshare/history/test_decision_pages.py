@@ -31,7 +31,7 @@ TEXTS = {
         ["Reject", "Waive", "supersede"],
     ),
     scenes.lost_new_share: (["new share at d is lost", "lost share missing; blocks", "will be held for now"], []),
-    scenes.bulk: (["Waiting for a or b", "Payroll", LAST], []),
+    scenes.bulk: (["Waiting for a or b", LAST, "Payroll"], []),
     scenes.held_bulk: ([SILENT, "Nothing has been erased", "Payroll", "held"], ["Cancelling", "1 key:"]),
     scenes.file_to_carry: (["can't complete until a file", "Not told yet: unverified holder", "Download the file"], []),
 }
