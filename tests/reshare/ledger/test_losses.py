@@ -1,5 +1,6 @@
 """Tests of the record that a holder is lost, and of what the key then survives."""
 
+import re
 from datetime import timedelta
 
 import pytest
@@ -181,7 +182,7 @@ def test_reshare_ends_with_a_lost_share_until_its_vertex_returns(sites, settings
         assert ("Unfinished reshares" in visible(viewer.get("/console/"))) != is_lost
         text = visible(shown := viewer.get(page))
         assert (b"old share to be erased</title>" in shown.content) != is_lost
-        assert ("old share written off" in text, "Waiting for" in text, "record its share" in text) == (
+        assert ("are written off" in text, "Waiting for" in text, "record its share" in text) == (
             is_lost,
             *[not is_lost] * 2,
         )
@@ -320,9 +321,5 @@ def test_vertex_that_joins_again_has_one_ledger_and_keeps_its_record(sites):
     sites.reshare("ab", confirming="abd")
     sites.reshare("abd", confirming="ab")
     text = visible(sites.console("d").get("/console/audit/deletion/"))
-    assert (Holding.objects.filter(ended_at=None).count(), text.count("1 × old share"), text.count("Record as")) == (
-        2,
-        1,
-        1,
-    )
-    assert "Record as found" in text
+    assert (Holding.objects.filter(ended_at=None).count(), text.count("1 × old share")) == (2, 1)
+    assert re.findall(r"Record as (\w+)", text) == ["found", "stolen"]

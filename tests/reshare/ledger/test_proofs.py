@@ -50,6 +50,7 @@ def test_recovery_ends_with_a_lost_share_and_needs_the_old_card(sites, run):
     sites.become("a")
     keep_card(old_peer, replaced_by=parse_card(sites.cards["b"].card("b")))
     sites.down = {"d"}
+    sites.write_letters(1)  # b's new card vouches for its party
     sites.reshare("ab", confirming="ab")
     sites.state_destroyed("b", sites.holding("b", "b", "share"))
     sites.back_up("a")
@@ -104,7 +105,7 @@ def test_vertex_that_joined_again_at_once_has_no_gap_in_the_proof_of_its_leaving
     sites.reshare("abc", confirming="ab")
     sites.back_up("c")
     proof = only_reshare(sites, "c", 1)
-    status, printed = run(proof, ())
+    status, printed = run(proof, [keys.card(name) for name, keys in sites.cards.items()])
     assert (reshares_in(proof), status, "current shares exist: 1" in printed) == (2, 0, True), printed
 
 
