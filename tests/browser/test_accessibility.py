@@ -35,10 +35,12 @@ SOURCES = """
     console/test_kit_making.py
     console/test_agreement.py::test_pages_say_that_passkeys_need_a_host_name
     console/test_changes.py::test_bad_query_and_operator_without_a_group_are_refused
+    console/test_credentials.py::test_revocation_names_the_open_requests_that_it_ends
     console/test_deletion_page.py::test_form_without_csrf_token_decides_nothing
     console/test_deletion_page.py::test_second_operator_must_approve_on_the_page
     console/test_payments.py::test_page_of_a_key_shows_hash_nonce_and_state_of_a_wallets_payments
     console/test_payments.py::test_texts_of_the_caller_are_marked_escaped_and_shown_whole
+    console/test_peer_pages.py::test_removal_needs_the_typed_name
     console/test_plan_decisions.py::test_standing_approval_is_explained_listed_and_ended
     console/test_plan_decisions.py::test_page_with_the_form_for_terms_can_not_approve
     console/test_progress.py::test_skipped_leaver_is_warned_until_its_share_is_erased
@@ -49,6 +51,8 @@ SOURCES = """
     keys/accounts/test_passkeys.py::test_operator_with_a_passkey_signs_in_only_with_it
     keys/accounts/test_passkeys.py::test_further_passkey_needs_the_signature_of_another_one
     keys/accounts/test_signing_in.py::test_token_is_made_only_shortly_after_signing_in
+    peers/plans/test_owners.py::test_two_operators_give_a_key_with_its_history_and_accounts_to_another_user
+    peers/test_renewal.py::test_the_page_leads_through_the_switch_and_the_overview_names_who_is_missing
     reshare/test_bulk_deletions.py::test_page_lists_what_changed_between_the_approvals_and_never_covers_it
     reshare/history/test_decision_pages.py
     reshare/test_move_backups.py::test_page_asks_to_destroy_the_backups_only_while_the_proofs_are_fresh
