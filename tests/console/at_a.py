@@ -40,7 +40,7 @@ def error_at(answer: Any, field: str) -> str:
 
 
 def filled(answer: Any) -> dict[str, list[str]]:
-    """Return the inputs of a page that have a value, without the tokens that every form has."""
+    """Return the inputs of a page that have a value, as a browser would send them."""
     html, values = answer.content.decode(), dict[str, list[str]]()
     for tag in re.findall(r"<input [^>]*>", html):
         given = dict(re.findall(r'([\w-]+)(?:="([^"]*)")?', tag))
@@ -49,7 +49,7 @@ def filled(answer: Any) -> dict[str, list[str]]:
             values.setdefault(given.get("name", ""), []).extend([unescape(value)] if value else [])
     for name, options in re.findall(r'<select name="(\w+)"(.*?)</select>', html, re.DOTALL):
         values[name] = re.findall(r'value="([^"]+)" selected', options)
-    return {name: each for name, each in values.items() if each and name not in ("csrfmiddlewaretoken", "shown")}
+    return {name: each for name, each in values.items() if each and name != "csrfmiddlewaretoken"}
 
 
 def confirm(client: Client, plan: Plan, shown: Any = None, **more: str) -> str:

@@ -1,6 +1,7 @@
 """Tests of the decisions about requests through one vertex: their sentences, their terms, and standing approvals."""
 
 from typing import Any
+from unittest.mock import ANY
 
 import pytest
 from django.test import Client
@@ -151,7 +152,7 @@ def test_page_with_the_form_for_terms_can_not_approve(operator: Client, scene: S
     plan = scene.waiting("key", "joining")
     refused = set_terms(operator, plan, callers="b", keys_a_day="3")
     assert "tick the permission to sign anything" in error_at(refused, "callers")
-    assert filled(refused) == {"take_rules": ["on"], "callers": ["b"], "keys_a_day": ["3"]}
+    assert filled(refused) == {"take_rules": ["on"], "callers": ["b"], "keys_a_day": ["3"], "shown": ANY}
     assert buttons(refused) == buttons(operator.get(f"{decision_page(plan)}?terms")) == set()
     assert scene.state(plan).plan.terms == {}
 
