@@ -17,9 +17,11 @@ from tests.tools.bench.figures import Figure, say
 PARTIES = 6
 WITH_FILES, PLAIN = "abc", "def"
 # The scheme, the keys that are refreshed one after the other in a turn, and the turns of each quorum.
-CASES = (("ecdsa", 1, 6), ("ed25519", 1, 6), ("ed25519", 8, 2))
+CASES = (("ecdsa", 8, 2), ("ecdsa", 1, 4))
 BAR = 1.1
-_TAIL = 15.0  # seconds after a turn's last refresh
+# Seconds after a turn's last refresh. The reports about cleared memory follow after half a minute, so they fall well
+# inside the next turn.
+_TAIL = 22.0
 _IDLE = 20.0  # seconds
 
 
