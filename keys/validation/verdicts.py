@@ -21,7 +21,7 @@ _NAMES = _NEUTRAL | {name: verdict for name, verdict in _VERDICTS.items() if nam
 def check_verdict(path: str, fields: Mapping[str, Any]) -> None:
     """Raise ValidationError if a field says no in a call that consents, or yes in one that rejects."""
     verb = path.rstrip("/").rpartition("/")[2]
-    consents = _VERDICTS.get(verb, True)
+    consents = verb == "refused" or _VERDICTS.get(verb, True)  # that route agrees to record a holder's refusal
     for name, value in islice(fields.items(), 2 * MAX_UNKNOWN):
         inside = () if is_own_data(name) else islice(wrapped(name, value), MAX_UNKNOWN)
         if any(_verdict(*field, consents=consents) is (not consents) for field in ((name, value), *inside)):
