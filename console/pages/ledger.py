@@ -302,7 +302,8 @@ def whole_ledger(request: HttpRequest, number: str | None) -> dict[str, Any]:
 
 def _uncopied_url(request: HttpRequest) -> str:
     """Return the address for the form that rules out copies of this vertex's keystore, if it would cover a share."""
-    is_offered = request.user.has_perm(PROPOSE) and uncovered_shares(clock.now()).exists()
+    uncovered = uncovered_shares(clock.now()).filter(state__in=KeyShare.ENDED)  # the state has an index
+    is_offered = request.user.has_perm(PROPOSE) and uncovered.exists()
     return decision_url(KEYSTORE_UNCOPIED.name, "new") if is_offered else ""
 
 

@@ -46,7 +46,7 @@ from peers.alarms import UNFINISHED, alarming_peers
 from peers.renewal.progress import progress, running_renewal
 from peers.selectors import keys_with_removed_holders
 from reshare.backups.approval import backup_fault
-from reshare.ledger.unrecoverable import unrecoverable_keys
+from reshare.ledger.unrecoverable import count_unrecoverable_keys
 from reshare.models import Reshare, ShareReport
 from reshare.orders.bulk_deletions import covered_items
 from reshare.orders.kept_backups import asked_reshares
@@ -143,7 +143,7 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
         "losses": ledger.losses(),
         "lost_keys": lost_keys(),
         "backup_fault": backup_fault(),
-        "unrecoverable": len(unrecoverable_keys()),
+        "unrecoverable": count_unrecoverable_keys(),
         "outdated": skipped.warnings_of(),
         "health": [*trouble.health(stopped=stop is not None, silent=work["silent"]), *_own_health(), *siem_health()],
         "signed": _signed(),

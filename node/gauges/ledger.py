@@ -11,7 +11,7 @@ from node.gauges.families import age, gauge, gauges
 from reshare.backups.approval import backup_fault
 from reshare.ledger.selectors import ledgers_with_missing_shares
 from reshare.ledger.survival import Condition
-from reshare.ledger.unrecoverable import unrecoverable_keys
+from reshare.ledger.unrecoverable import count_unrecoverable_keys
 from vertex import metrics
 
 _LABELS = ["holder", "kind", "state"]
@@ -53,7 +53,7 @@ def missing_shares() -> Iterator[Metric]:
 
 def recovery() -> Iterator[Metric]:
     """Yield the gauges of the keys that could not be recovered, and of automatic backups."""
-    keys = len(unrecoverable_keys())
+    keys = count_unrecoverable_keys()
     yield gauge("vertex_unrecoverable_keys", "Keys without enough backups or a drilled kit, unless accepted", keys)
     yield gauge(
         "vertex_automatic_backups_fault", "1 if automatic backups fail or lack an approval", bool(backup_fault())

@@ -37,6 +37,26 @@ def unrecoverable_keys(*, accepted: bool = False) -> list[KeyShare]:
 
     These are the keys for which operators have not accepted that, or with `accepted` the others. The oldest come first.
     """
+    shares = _without_backups(accepted=accepted).order_by("created_at", "id")
+    shares = shares.only("identity", "name", "scheme", "public_key", "chain_code", "created_at", "activated_at")
+    with_kits = _keys_with_drilled_kits()
+    return [
+        share
+        for share in shares
+        if (bytes(share.public_key or b""), chain_code_hash(bytes(share.chain_code or b""))) not in with_kits
+    ]
+
+
+def count_unrecoverable_keys() -> int:
+    """Return the number of `unrecoverable_keys`. The database reads every key, but only those with kits are loaded."""
+    shares, with_kits = _without_backups(accepted=False), _keys_with_drilled_kits()
+    rows = shares.filter(public_key__in=[key for key, _ in with_kits]).values_list("public_key", "chain_code")
+    protected = [key for key, code in rows if (bytes(key or b""), chain_code_hash(bytes(code or b""))) in with_kits]
+    return max(0, shares.count() - len(protected))
+
+
+def _without_backups(*, accepted: bool) -> QuerySet[KeyShare]:
+    """Return the present shares whose keys lack their threshold of usable backups."""
     present = KeyShare.objects.filter(state__in=KeyShare.SIGNING, exported_at=None)
     exported = present.filter(exports__isnull=False).values_list("id", flat=True)
     under_former_key = present.filter(id__in=without_current_backup(set(exported))).values("gid")
@@ -47,16 +67,7 @@ def unrecoverable_keys(*, accepted: bool = False) -> list[KeyShare]:
     if is_configured():
         shares = shares.exclude(activated_at__gt=Now() - _WRITING)
     is_accepted = Exists(_acceptances().filter(key_id=OuterRef("identity")))
-    shares = shares.filter(is_accepted if accepted else ~is_accepted).order_by("created_at", "id")
-    shares = shares.only("identity", "name", "scheme", "public_key", "chain_code", "created_at", "activated_at")
-    if not (found := list(shares)):
-        return []
-    with_kits = _keys_with_drilled_kits()
-    return [
-        share
-        for share in found
-        if (bytes(share.public_key or b""), chain_code_hash(bytes(share.chain_code or b""))) not in with_kits
-    ]
+    return shares.filter(is_accepted if accepted else ~is_accepted)
 
 
 def _acceptances() -> QuerySet[AcceptedRisk]:
