@@ -72,7 +72,7 @@ from reshare.orders import moves
 from reshare.orders.bulk_decision import DeleteShares
 from reshare.possession import reports
 from reshare.possession.messages import Report, ShareState
-from reshare.protocol.handler import ReshareHandler
+from reshare.protocol.attempts import store_attempt
 from reshare.services import clean_up, reconcile, recover_shares
 from reshare.services.decommission import decommission
 from reshare.services.delete_share import delete_request
@@ -398,8 +398,7 @@ def reshare_began() -> Act:
     running = session("reshare", old_share("a"))
     Reshare.objects.filter(id=row.id).update(session=running)
     running.params |= {"store_by": 120, "vote_by": 600_000}
-    written = ReshareHandler()._store_attempt
-    return lambda: written(running, Lease(running.id, 0), attempt.hello, run=Reshare.Run.HELLO)
+    return lambda: store_attempt(running, Lease(running.id, 0), attempt.hello, run=Reshare.Run.HELLO)
 
 
 def journal_record() -> dict[str, Any]:

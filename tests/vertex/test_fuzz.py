@@ -194,9 +194,12 @@ def check_answer(response: Any, sent: object, *, refused: bool = False) -> None:
 
 
 def allowed(validator: Any, raw: bytes) -> bool:
-    """Return whether a body is JSON that the request's schema allows."""
+    """Return whether a body is JSON that the request's schema allows. A field with `null` may count as omitted."""
     try:
-        return bool(validator.is_valid(json.loads(raw)))
+        body = json.loads(raw)
+        nulls = [name for name, value in body.items() if value is None] if isinstance(body, dict) else []
+        without_one = ({name: value for name, value in body.items() if name != null} for null in nulls)
+        return any(map(validator.is_valid, (body, *without_one)))
     except (ValueError, RecursionError):
         return False
 

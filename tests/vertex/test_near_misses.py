@@ -192,7 +192,7 @@ def test_every_route_refuses_a_near_miss_and_a_field_in_the_wrong_part(alice, ad
         def answer(query=None, body=None, caller=caller, route=f"{method} {path}"):
             return caller.call(f"{route}?{query}=1" if query else route, {body: "1"} if body else None).json()
 
-        typed = answer(query=name.upper()) if method == "GET" else answer(body=name.upper())
+        typed = answer(body=name.upper()) if wanted.body else answer(query=name.upper())
         # Some routes first look for the object in their path.
         unknown = typed["err_type"] in ("not_found", "key_id_not_exists") and re.search("[0-9a-f]{12}", path)
         assert unknown or f"Its name is `{name}`" in typed["err_msg"], path
