@@ -29,7 +29,9 @@ class EventData(serializers.Serializer[Any]):
 class OperationEventData(EventData, Described):
     operation_id = serializers.UUIDField(help_text="ID of the operation. `GET /operations/{id}` has its result.")
     action = serializers.CharField(help_text="What was requested, such as `ecdsa.sign`.")
-    state = serializers.ChoiceField(choices=Operation.State.choices, help_text="Either `done` or `failed`.")
+    state = serializers.ChoiceField(
+        choices=Operation.State.choices, help_text="Either `done` or `failed`, and never `pending`."
+    )
     status = serializers.IntegerField(help_text="HTTP status of the result.")
     err_type = serializers.CharField(allow_null=True, help_text="The error's type, or null if it has succeeded.")
     request_id = serializers.CharField(allow_null=True, help_text="The request's `X-Request-Id`.")
@@ -43,7 +45,7 @@ class AboutReshare(EventData):
 
 
 class ReshareEventData(AboutReshare):
-    role = serializers.ChoiceField(choices=Reshare.Role.choices, help_text="This vertex's role in the reshare.")
+    role = serializers.ChoiceField(choices=Reshare.Role.choices, help_text=help_texts.RESHARE_ROLE)
     state = serializers.ChoiceField(choices=Reshare.State.choices, help_text=help_texts.RESHARE_STATE)
 
 

@@ -71,6 +71,10 @@ KEY_STATE = with_values(
     parked="An unused new share, kept in case its reshare completed elsewhere (`reshare_not_complete`).",
     discarded="Destroyed without ever being active (`share_erased`).",
 )
+RESHARE_ROLE = (
+    "Whether this vertex is in both quorums (`existing`), only the new one (`joining`) or only the old one "
+    "(`departing`)."
+)
 RESHARE_STATE = with_values(
     "State of the reshare, as far as this vertex knows.",
     waiting="Not all parties have joined yet.",

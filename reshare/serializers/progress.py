@@ -107,11 +107,7 @@ class ReshareLineAnswer(serializers.Serializer[Any]):
     reshare_id = serializers.UUIDField(help_text="ID of the reshare at this vertex only.")
     rid = Hex(32, allow_null=True, help_text=f"{help_texts.RID} Null until all parties have joined.")
     state = serializers.ChoiceField(choices=Reshare.State.choices, help_text=help_texts.RESHARE_STATE)
-    role = serializers.ChoiceField(
-        choices=Reshare.Role.choices,
-        help_text="Whether this vertex is in both quorums (`existing`), only the new one (`joining`) or only the old "
-        "one (`departing`).",
-    )
+    role = serializers.ChoiceField(choices=Reshare.Role.choices, help_text=help_texts.RESHARE_ROLE)
     scheme = serializers.ChoiceField(choices=Scheme.choices, help_text=help_texts.SCHEME)
     key_id = serializers.UUIDField(allow_null=True, help_text="ID of this vertex's new share, if it has one.")
     old_key_id = serializers.UUIDField(allow_null=True, help_text="ID of this vertex's old share, if it had one.")

@@ -65,7 +65,7 @@ def test_only_https_urls_of_allowed_hosts_are_accepted(settings: Any, url: str, 
         {"events": "operation.finished"},
         {"events": [1]},
         {"events": [[]]},
-        {"events": [EVENTS[0]] * 9},
+        {"events": [EVENTS[0]] * (len(EVENTS) + 1)},
     ],
     ids=str,
 )
