@@ -11,10 +11,12 @@ import re
 import secrets
 from contextlib import suppress
 from dataclasses import dataclass
+from itertools import islice
 from pathlib import Path
 
 MARKER = ".vertex-backups"
 _MAX_BYTES = 1 << 24  # far more than any backup
+_PIECE = 1 << 16  # a read allocates all that it asks for, and workers overwrite every allocation
 
 
 @dataclass(frozen=True)
@@ -78,7 +80,8 @@ def _read(path: Path) -> bytes | None:
     """Return a file's content, or None if it is missing. Follow no link, and don't wait for a pipe's writer."""
     try:
         with open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NOFOLLOW | os.O_NONBLOCK)) as file:
-            return file.read(_MAX_BYTES) or b""
+            pieces = iter(lambda: file.read(_PIECE) or b"", b"")
+            return b"".join(islice(pieces, _MAX_BYTES // _PIECE))
     except FileNotFoundError:
         return None
 

@@ -5,13 +5,12 @@ keys whose requests were lost, retries failed writes, and has every file read ba
 """
 
 from collections.abc import Collection, Iterator
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from pathlib import Path
 from uuid import UUID
 
 from celery import shared_task
 from django.conf import settings
-from django.db import connection
 from django.db.models import Exists, OuterRef, QuerySet
 
 from audit import services as audit
@@ -30,7 +29,7 @@ from reshare.backups.selectors import name_ending, own_files, own_holdings, shar
 from vertex import redis_commands
 from vertex.celery import enqueue, enqueue_on_commit
 from vertex.liveness import reconciled
-from vertex.locks import try_database_lock
+from vertex.locks import free_database_locks
 
 APPROVAL, SUBJECT = "automatic_backups", "vertex"  # the kind and the subject of the operators' decision
 LOCK = 0x6261_636B  # the number of the database lock that lets only one worker touch the files
@@ -102,9 +101,9 @@ def later_backups_task(key_id: str, declarations: list[str]) -> None:
 def _turn() -> Iterator[Keeper | None]:
     """Yield a keeper, and afterwards announce its work. Yield None if another worker is at it, or nobody may be.
 
-    The lock has a connection of its own, because a thread gives its connection back whenever it waits for a server.
+    Letters are sent only after the lock is released, because sending gives the connection back to the pool.
     """
-    with closing(connection.copy()) as own, try_database_lock(LOCK, own) as is_mine:
+    with free_database_locks([LOCK]) as [is_mine]:
         if not is_mine or not reconciled() or is_stopped():
             yield None
             return
