@@ -7,6 +7,7 @@ from django.db import OperationalError, connection
 from django.db.migrations.recorder import MigrationRecorder
 
 from audit.holdings import LONGEST_FILE_PAUSE
+from keys.erasures.memory import settling_time
 from keys.sessions.worker import MAX_PAUSE_SETTLED
 from peers import missing_shares
 from peers.parties.queries import PARTY_QUESTIONS
@@ -47,7 +48,8 @@ _WORK = {
     "party-names": PARTY_QUESTIONS,
     "erasure-claims": f"""
         SELECT FROM peers_queuedclaim WHERE due_at <= statement_timestamp() UNION ALL
-        SELECT FROM keys_erasure WHERE share_id IS NOT NULL AND EXISTS ({_PEERS}) AND (
+        SELECT FROM keys_erasure WHERE created_at <= statement_timestamp() - %s
+           AND share_id IS NOT NULL AND EXISTS ({_PEERS}) AND (
                NOT is_announced OR memory_cleared_at IS NOT NULL AND NOT is_memory_announced
             OR (root_key_rotated_at IS NOT NULL OR NOT has_snapshot_protection) AND NOT is_rotation_announced)
     """,  # noqa: S608 - all parts are constants
@@ -71,7 +73,7 @@ _HAS_WORK = "SELECT " + ", ".join(f"EXISTS ({query})" for query in _WORK.values(
 
 def idle_jobs() -> set[str]:
     """Return the names of the frequent jobs that have nothing to do now. This takes one statement."""
-    [answers] = fetch(_HAS_WORK)
+    [answers] = fetch(_HAS_WORK, [settling_time()])
     return {name for name, has_work in zip(_WORK, answers, strict=True) if not has_work}
 
 

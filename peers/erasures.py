@@ -10,7 +10,6 @@ from datetime import timedelta
 from uuid import UUID, uuid4
 
 from celery import shared_task
-from django.conf import settings
 from django.db import transaction
 from django.db.models import F, Q, QuerySet
 from django.db.models.functions import Now
@@ -19,7 +18,7 @@ from audit.peer_names import peers_by_digits
 from keys import clock, vertex_identity
 from keys.cards.signed import digits_of
 from keys.erasures.facts import Claim
-from keys.erasures.memory import SETTLE
+from keys.erasures.memory import settling_time
 from keys.erasures.queries import store_claims
 from keys.erasures.selectors import own_claims
 from keys.models import Erasure, ErasureClaim, KeyShare, Receipt
@@ -93,8 +92,7 @@ def record_answer(peer: Peer, answer: Parties) -> None:
 
 def _unannounced() -> QuerySet[Erasure]:
     """Return the erasures with news. Fresh ones wait, so that no letter prolongs a reshare's pause."""
-    wait = timedelta(seconds=min(SETTLE, settings.VERTEX_REPLACE_WORKERS_EVERY))
-    return Erasure.objects.filter(UNANNOUNCED, created_at__lte=Now() - wait).order_by("created_at")
+    return Erasure.objects.filter(UNANNOUNCED, created_at__lte=Now() - settling_time()).order_by("created_at")
 
 
 @transaction.atomic

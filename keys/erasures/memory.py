@@ -44,13 +44,22 @@ def still_erased(erasures: list[Erasure]) -> list[Erasure]:
 def advance() -> None:
     """Take the steps that are due. Each worker calls this regularly."""
     _withdraw_reports()
-    if not uncleared().exists():
+    oldest, has_epoch, now = queries.pending_erasures()
+    if oldest is None or not (has_epoch or (oldest <= now - settling_time() and _may_begin_epoch(now))):
         return
     with free_database_locks([LOCK]) as [is_mine]:
         if is_mine:
-            now = clock.now()
-            _begin_epoch(now)
+            _begin_epoch(clock.now())
             _record_cleared()
+
+
+def settling_time() -> timedelta:
+    """Return the time after an erasure in which no work follows it, so that a reshare's pause stays short."""
+    return timedelta(seconds=min(SETTLE, settings.VERTEX_REPLACE_WORKERS_EVERY))
+
+
+def _may_begin_epoch(now: datetime) -> bool:
+    return not 0 <= now.timestamp() - worker_epochs().current() < settings.VERTEX_REPLACE_WORKERS_EVERY
 
 
 def _withdraw_reports() -> None:
@@ -76,11 +85,10 @@ def _begin_epoch(now: datetime) -> None:
 
     An epoch's number is the Unix time of its start, so numbers keep growing after a restore.
     """
-    epochs, interval = worker_epochs(), settings.VERTEX_REPLACE_WORKERS_EVERY
+    epochs = worker_epochs()
     current = epochs.current()
     waiting = uncleared().exclude(epoch__lte=current)  # a restored keystore has lost its later epochs
-    settled = waiting.filter(created_at__lte=now - timedelta(seconds=min(SETTLE, interval)))
-    if 0 <= now.timestamp() - current < interval or not settled.exists():
+    if not _may_begin_epoch(now) or not waiting.filter(created_at__lte=now - settling_time()).exists():
         return
     # Read the erasures first. One that happens after the epoch has begun must wait for the next.
     noted = {erasure.id: erasure.share_id for erasure in still_erased(list(waiting))}

@@ -1,7 +1,7 @@
 """The SQL of erasures, and of the epochs of workers that share no directory."""
 
 from collections.abc import Iterable
-from datetime import UTC
+from datetime import UTC, datetime
 from typing import Any
 from uuid import UUID
 
@@ -24,6 +24,15 @@ def record_erasure(
         VALUES (%s, %s, %s, %s, clock_timestamp(), CASE WHEN %s THEN clock_timestamp() END)
     """
     execute_later(query, [str(cause), share_id, data_key, has_snapshot_protection, settings.VERTEX_KEYSTORE_UNCOPIED])
+
+
+def pending_erasures() -> tuple[datetime | None, bool, datetime]:
+    """Return the time of the oldest uncleared erasure, whether any uncleared one has an epoch, and the time now."""
+    query = """
+        SELECT min(created_at), count(epoch) > 0, clock_timestamp() FROM keys_erasure WHERE memory_cleared_at IS NULL
+    """
+    [(oldest, has_epoch, now)] = fetch(query)
+    return oldest, has_epoch, now
 
 
 def store_claims(claims: Iterable[Claim], signer: str) -> int:
