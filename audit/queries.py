@@ -10,7 +10,7 @@ from uuid import UUID
 from django.db import connection
 from psycopg import sql
 
-from audit.models import Deletion, Event
+from audit.models import Decision, Deletion, Event
 from vertex.postgres.rows import (
     database_time,
     execute,
@@ -215,3 +215,12 @@ def grant_table(role: str, table: str, access: TableAccess) -> None:
     with connection.cursor() as cursor:
         cursor.execute(sql.SQL("REVOKE ALL ON {} FROM {}, PUBLIC").format(place, name))
         cursor.execute(sql.SQL("GRANT {} ON {} TO {}").format(sql.SQL(_RIGHTS[access]), place, name))
+
+
+def newest_decision(kind: str, subjects: list[str], *, besides: list[str]) -> Decision | None:
+    """Return the newest decision about one of these subjects whose state is not among `besides`, or None."""
+    # Without the sum, PostgreSQL could walk through all decisions of this kind in the order of an index.
+    condition = """
+        kind = %s AND subject = ANY(%s) AND state <> ALL(%s) ORDER BY created_at + interval '0' DESC LIMIT 1
+    """
+    return next(iter(select(Decision, condition, [kind, subjects, list(map(str, besides))])), None)

@@ -234,9 +234,7 @@ def renewing(*, kind: str, subject: str) -> Iterator[None]:
 
 def last_decision(*, kind: str, subject: str, aliases: Collection[str] = ()) -> Decision | None:
     """Return the newest decision about this subject or its aliases that is proposed, taken or rejected, or None."""
-    ended = (State.USED, State.VOID, State.EXPIRED)
-    about = Decision.objects.filter(kind=kind, subject__in=[subject, *aliases])
-    return about.exclude(state__in=ended).order_by("-created_at").first()
+    return queries.newest_decision(kind, [subject, *aliases], besides=[State.USED, State.VOID, State.EXPIRED])
 
 
 def use_decision(decision: Decision, *, actor: str) -> bool:

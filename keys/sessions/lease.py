@@ -15,7 +15,6 @@ from typing import Any
 from uuid import UUID
 
 from django.conf import settings
-from django.db.models.functions import Now
 
 from keys.models import ProtocolSession
 from keys.sessions import queries
@@ -80,10 +79,7 @@ class Lease:
 
         If new messages have arrived already, keep the lease and return False.
         """
-        rows = ProtocolSession.objects.filter(
-            id=self.session_id, fence=self.fence, finished_at=None, woken=False
-        ).update(lease_until=None, poll_at=Now() + poll_in)
-        if rows:
+        if queries.release_unless_woken(self.session_id, self.fence, poll_in=poll_in):
             return True
         self.update(woken=False)
         return False

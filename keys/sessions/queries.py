@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
+from datetime import timedelta
 from itertools import groupby
 from operator import itemgetter
 from typing import Any
@@ -178,6 +179,15 @@ def release_to_wait(session_id: UUID, fence: int, *, room_size: int | None) -> b
     """Mark a joining session as waiting, and end the lease with this fence. Return whether the session was changed."""
     waiting = {"state": "waiting", "room_size": room_size, "lease_until": None}
     return bool(update(ProtocolSession, "id = %s AND fence = %s AND state = 'joining'", [session_id, fence], waiting))
+
+
+def release_unless_woken(session_id: UUID, fence: int, *, poll_in: timedelta) -> bool:
+    """End the lease with this fence, and set the time of the next poll. Return False if the session is woken."""
+    statement = f"""
+        UPDATE keys_protocolsession SET lease_until = NULL, poll_at = statement_timestamp() + %s
+         WHERE {_HELD} AND NOT woken
+    """  # noqa: S608 - the condition is a constant
+    return bool(execute(statement, [poll_in, session_id, fence]))
 
 
 def mark_waiting(session_id: UUID, *, room_size: int | None) -> None:

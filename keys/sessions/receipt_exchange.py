@@ -218,7 +218,8 @@ def _post_and_read(
 ) -> Exchanged:
     """Post messages, and read the other parties' until enough of them are new, but at most ``wait`` seconds.
 
-    The relay can't count the new ones, because parties repeat each other's receipts.
+    The relay can't count the new ones, because parties repeat each other's receipts. A new message for the ledger ends
+    the wait, because it may be a challenge for which another party's vote waits.
     """
 
     def count_new() -> int:
@@ -235,7 +236,8 @@ def _post_and_read(
         left = max(0.0, until - time.monotonic())
         answer = exchange(session, outgoing, after=cursor, wait=left, want=max(1, wanted - count_new()))
         read += answer.messages
-        if not (answer.messages and left) or count_new() >= wanted or len(read) > MAX_OUTGOING:
+        has_entry = any(message.session.startswith(LEDGER) and message.session not in stored for message in read)
+        if not (answer.messages and left) or has_entry or count_new() >= wanted or len(read) > MAX_OUTGOING:
             return Exchanged(tuple(read), answer.cursor, answer.refused)
         outgoing, cursor = [], answer.cursor
 

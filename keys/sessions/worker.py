@@ -1,7 +1,7 @@
 """The functions by which a worker claims a session and runs it until the session ends or has to wait."""
 
 from collections import defaultdict
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from datetime import timedelta
 from threading import get_ident
 from typing import Any
@@ -253,6 +253,11 @@ def _settle(session: ProtocolSession, handler: ReplayedHandler, lease: Lease) ->
     if session.data_key is not None:  # the protocol has just succeeded
         seed_destroy(session, lease)
         _exchange(session, handler, lease)
+    elif session.poll_at is None:  # most sessions are woken by a message, without which the key has nothing to do
+        session.parks_at_once = True
+        with suppress(Parked):  # an operator's order must take effect without the relay too
+            _exchange(session, handler, lease)
+        session.parks_at_once = False
     while True:
         if handler.advance(session):
             if finish_settling(session, handler, lease):
@@ -285,7 +290,7 @@ def _exchange(session: ProtocolSession, handler: ReplayedHandler, lease: Lease, 
 
     Raises Parked if the relay fails.
     """
-    # Receipts end a wait at the relay, but decisions and proofs can't. They wake a parked session at once.
+    # A decision can't end a wait at the relay, and a lone proof may not. Both wake a parked session at once.
     wait = 0.0 if session.parks_at_once else SETTLE_WAIT
     try:
         exchanged = exchange_receipts(session, lease, wait=wait, settled=settled)

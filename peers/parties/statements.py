@@ -19,6 +19,7 @@ from peers.letters.kinds import MAX_LISTED, Stated
 from peers.letters.opening import MAX_SKEW, ReceivedLetter
 from peers.models.peers import CallersChange, Peer, PeerParty
 from peers.plans.members import Members
+from peers.queries import holders_of
 
 
 def on_callers_changed(*, shares: QuerySet[KeyShare], **_: Any) -> None:
@@ -53,7 +54,7 @@ def statements_for(peer: str, parties: Collection[bytes]) -> list[Stated]:
 
 def held_by(peer: str, parties: Collection[bytes]) -> set[bytes]:
     """Return those parties that belong to the peer with this name."""
-    return set(map(bytes, PeerParty.objects.filter(peer__name=peer, party__in=parties).values_list("party", flat=True)))
+    return {party for party, name in holders_of(parties) if name == peer}
 
 
 def store(received: ReceivedLetter, statements: Iterable[Stated]) -> None:

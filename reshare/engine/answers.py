@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 
 from keys.models import KeyShare
 from reshare.models import ProofChallenge
-from reshare.possession import reports
+from reshare.possession import queries, reports
 from reshare.possession.topics import Topic
 
 ANSWER_EVERY, ANSWER_BURST = timedelta(seconds=10), 5  # the limit on answers to one party
@@ -24,8 +24,8 @@ def answer_challenges(due: Iterable[ProofChallenge], topic: Topic, share: KeySha
     for challenge in due:
         message = bytes(challenge.message or b"")
         challenge.answer = reports.answer(share, topic, message) if share else reports.answer_erased(topic, message)
-        unchanged = ProofChallenge.objects.filter(id=challenge.id, serial=challenge.serial)
-        unchanged.update(answer=challenge.answer, paced_until=_paced_until(challenge, now) + ANSWER_EVERY)
+        challenge.paced_until = _paced_until(challenge, now) + ANSWER_EVERY
+        queries.store_answer(challenge)
         has_signed |= challenge.answer is not None
     return has_signed
 

@@ -18,7 +18,7 @@ from reshare.engine import pacing
 from reshare.engine.outside_room import tell_peers
 from reshare.engine.snapshot import Snapshot
 from reshare.models import ProofChallenge
-from reshare.possession import messages, reports
+from reshare.possession import messages, queries, reports
 from reshare.possession.messages import Challenge
 from reshare.possession.status import FRESH, ShareHolder
 from reshare.possession.topics import Topic
@@ -91,9 +91,14 @@ def withdraw(topic: Topic, own: ProofChallenge | None) -> None:
     """End this party's challenge, because no step needs its answers any more."""
     if own is not None and (own.message is not None or own.is_queued):
         reports.forget_asked(topic.gid)
-        ProofChallenge.objects.filter(id=own.id).update(message=None, asked_at=None, lane="", is_queued=False)
-        own.message = None
-        pacing.wake_next(own.lane)
+        lane = own.lane
+        _save(own, message=None, asked_at=None, lane="", is_queued=False)
+        pacing.wake_next(lane)
+
+
+def _save(challenge: ProofChallenge, **fields: object) -> None:
+    vars(challenge).update(fields)
+    queries.save_later(challenge, fields)
 
 
 def _to_ask(topic: Topic, holders: Sequence[ShareHolder], snapshot: Snapshot) -> list[ShareHolder]:
@@ -153,12 +158,8 @@ def _ask(
     message = messages.sign(identity, Challenge(topic.me, topic.subject, serial, asked_at, os.urandom(32)))
     fields = {"serial": serial, "message": message, "asked_at": now, "occasions": sorted(occasions)}
     with transaction.atomic():
-        challenge, _ = ProofChallenge.objects.update_or_create(
-            identity=topic.identity,
-            subject=topic.subject,
-            party=topic.me,
-            defaults=fields | {"lane": lane, "is_queued": False},
-        )
+        challenge = topic.challenge_of(topic.me)
+        _save(challenge, **fields, lane=lane, is_queued=False)
         reports.record_asked(topic.gid, [holder.party for holder in others], now)
     if any(holder.is_overdue for holder in others):  # it may have lost the room
         tell_peers(topic.identity.id, topic.old_gid)

@@ -32,6 +32,7 @@ from reshare.evidence import acceptor_record, certificates
 from reshare.orders.wake import wake_worker
 from reshare.rule.steps import Database, Journal, Send
 from reshare.rule.table import EnabledTransition, enabled
+from reshare.rule.types import DeletionState
 from vertex.requests import bound_request_id, request_id
 
 log = structlog.get_logger()
@@ -145,7 +146,7 @@ def _perform(kind: type, runners: list[tuple[_KeyProgress, StepRunner]]) -> None
 
 def _next(snapshot: Snapshot, done: Set[Any], results: Results) -> EnabledTransition | None:
     """Return the next move that `advance` must make, or None if no permitted move is left."""
-    moves = (move for move in enabled(snapshot.view) if _key(move) not in done)
+    moves = (move for move in enabled(snapshot.view) if _key(move) not in done and not _changes_nothing(move, snapshot))
     possible = (move for move in moves if _has_share_to_store(move, snapshot, results))
     return next(filter(None, (vouched_move(move, snapshot) for move in possible)), None)
 
@@ -153,6 +154,15 @@ def _next(snapshot: Snapshot, done: Set[Any], results: Results) -> EnabledTransi
 def _key(move: EnabledTransition) -> tuple[str, bytes, Any, Any]:
     """Return a value that identifies a move, so that `advance` makes no move twice."""
     return move.transition.name, move.attempt.rid if move.attempt else b"", move.ballot, move.steps
+
+
+def _changes_nothing(move: EnabledTransition, snapshot: Snapshot) -> bool:
+    """Return whether a move would only set an existing row of the deletion table to `pending`, which never happens.
+
+    The rule permits that move for as long as an operator's decision waits, and each move costs another snapshot.
+    """
+    rid = move.attempt.rid if move.attempt else b""
+    return rid in snapshot.view.deletions and move.steps == (Database(deletion=(rid, DeletionState.PENDING)),)
 
 
 def _has_share_to_store(move: EnabledTransition, snapshot: Snapshot, results: Results) -> bool:

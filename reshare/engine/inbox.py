@@ -5,14 +5,13 @@ the parties outside. All these messages are signed, so the carrier needs no trus
 """
 
 from collections.abc import Iterable
-from typing import Any
 from uuid import UUID
 
 from django.db.models import F
 
 from reshare.engine.outside_room import outside_parties, tell_peers
 from reshare.models import ProofChallenge
-from reshare.possession import reports, unanswered
+from reshare.possession import queries, reports, unanswered
 from reshare.possession.messages import Challenge, Report, ShareState
 from reshare.possession.topics import Topic
 
@@ -21,7 +20,6 @@ def receive(topics: Iterable[Topic], encoded: bytes, message: Challenge | Report
     """Store a message if it is about one of these topics. Return whether this party now has something to do."""
     for topic in topics:
         if isinstance(message, Challenge) and message.subject == topic.subject:
-            unanswered.note_challenge(topic, message)
             return _receive_challenge(topic, encoded, message, by_letter=by_letter)
         if isinstance(message, Report) and message.gid == topic.gid:
             return _receive_report(topic, encoded, message, by_letter=by_letter)
@@ -35,17 +33,17 @@ def forget_challenges(key_id: UUID, gid: bytes) -> None:
 
 
 def _receive_challenge(topic: Topic, encoded: bytes, challenge: Challenge, *, by_letter: bool) -> bool:
-    if challenge.party == topic.me or challenge.party not in topic.askers:
+    if not topic.is_other_asker(challenge.party):
         return False
-    ProofChallenge.objects.get_or_create(identity=topic.identity, subject=topic.subject, party=challenge.party)
-    known = topic.challenges().filter(party=challenge.party)
-    fields: dict[str, Any] = {"message": encoded, "answer": None, "other_answers": {}, "carried_answers": {}}
-    is_new = bool(known.filter(serial__lt=challenge.serial).update(serial=challenge.serial, **fields))
+    row = topic.challenge_of(challenge.party)
+    unanswered.note_challenge(topic, row, challenge.serial)
+    is_new = queries.replace_challenge(row, challenge.serial, encoded)
     if is_new and topic.has_room and _outsiders(topic) & topic.holders - {challenge.party}:
         _write_soon(topic)
     if not by_letter:
         return is_new and topic.me in topic.holders
     # Another party may have posted it to the room first.
+    known = ProofChallenge.objects.filter(id=row.id)
     first_by_letter = known if is_new else known.filter(letters=0, message=encoded)
     if is_first := bool(first_by_letter.update(letters=F("letters") + 1)):
         _write_soon(topic)  # it may have its answer already
@@ -55,15 +53,16 @@ def _receive_challenge(topic: Topic, encoded: bytes, challenge: Challenge, *, by
 def _receive_report(topic: Topic, encoded: bytes, report: Report, *, by_letter: bool) -> bool:
     if report.party not in topic.holders:
         return False
-    must_post = _pass_on(topic, encoded, report, by_letter=by_letter)
-    is_news = reports.receive_answer(topic, report, encoded)
-    unanswered.note_report(topic, report, is_news=is_news)
+    known = topic.challenges()
+    must_post = _pass_on(topic, encoded, report, known.values(), by_letter=by_letter)
+    is_news = reports.receive_answer(topic, report, encoded, known.get(topic.me))
+    unanswered.note_report(topic, report, known, is_news=is_news)
     if is_news and report.state == ShareState.MISSING and _outsiders(topic):
         _write_soon(topic)
     return is_news or must_post
 
 
-def _pass_on(topic: Topic, encoded: bytes, report: Report, *, by_letter: bool) -> bool:
+def _pass_on(topic: Topic, encoded: bytes, report: Report, known: Iterable[ProofChallenge], *, by_letter: bool) -> bool:
     """Keep a holder's first answer to another party's challenge, if one of the two is outside the room.
 
     Return whether it must be posted to the room.
@@ -71,14 +70,14 @@ def _pass_on(topic: Topic, encoded: bytes, report: Report, *, by_letter: bool) -
     if not report.challenge or report.party == topic.me or not topic.has_room:
         return False
     field, holder = "carried_answers" if by_letter else "other_answers", report.party.hex()
-    asked = topic.challenges().filter(message=report.challenge).exclude(party=topic.me)
-    asked = asked if by_letter else asked.filter(letters__gt=0)
-    for kept, letters in asked.exclude(**{f"{field}__has_key": holder}).values_list(field, "letters"):
-        asked.update(**{field: kept | {holder: encoded.hex()}})
-        if letters:
-            _write_soon(topic)
-        return by_letter
-    return False
+    asked = next((row for row in known if row.message == report.challenge and row.party != topic.me), None)
+    if asked is None or not (by_letter or asked.letters) or holder in (kept := getattr(asked, field)):
+        return False
+    unchanged = ProofChallenge.objects.filter(id=asked.id, message=report.challenge)
+    unchanged.update(**{field: kept | {holder: encoded.hex()}})
+    if asked.letters:
+        _write_soon(topic)
+    return by_letter
 
 
 def _write_soon(topic: Topic) -> None:

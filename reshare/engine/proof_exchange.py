@@ -13,6 +13,7 @@ from reshare.engine.snapshot import Snapshot
 from reshare.models import ProofChallenge, Reshare, ShareReport
 from reshare.possession import reports
 from reshare.possession.expiry import expire_hello, expire_override, expire_proofs, expire_waivers
+from reshare.possession.queries import reports_about
 from reshare.possession.status import ShareCheck, records_of_new
 from reshare.possession.topics import Topic, new_topic, old_topic
 from reshare.rule.types import HolderStatus, Kind
@@ -40,17 +41,19 @@ def exchange_proofs(snapshot: Snapshot) -> list[Reshare]:
 def _exchange_new(row: Reshare, snapshot: Snapshot) -> bool:
     """Exchange the proofs of an attempt's new shares. Return whether another party or an operator asks for them."""
     rid, topic = bytes(row.rid or b""), new_topic(row)
-    reports.apply_withdrawals(topic.gid)
-    expire_proofs(row, topic.gid)
+    records = records_of_new(row, has_losses=snapshot.has_losses)
+    has_changed = reports.apply_withdrawals(records.reports)
+    has_changed |= expire_proofs(row, records.reports, snapshot.now)
     expire_waivers(row)
-    stored = {bytes(challenge.party): challenge for challenge in topic.challenges()}
+    stored = topic.challenges()
     own = stored.pop(topic.me, None)
     # The row's state lags behind the steps, which may just have discarded the share of an aborted attempt.
     facts = snapshot.view.facts
     is_open = row.may_complete and (rid not in facts.aborted or rid in facts.committed)
     due = due_among(stored.values(), topic, snapshot.now) if is_open else []
     has_news = is_open and _vouch_for_new(topic, snapshot, due)
-    records = records_of_new(row, has_losses=snapshot.has_losses)
+    if has_changed or snapshot.checks.get(topic.gid):  # the results of read-backs are stored by now
+        records = records_of_new(row, has_losses=snapshot.has_losses)
     snapshot.holders[rid] = snapshot.new_holders(rid, records)
     if not is_open:
         challenges.withdraw(topic, own)
@@ -94,14 +97,14 @@ def _exchange_old(snapshot: Snapshot, *, is_asked: bool) -> None:
     if not (snapshot.old_quorums or is_lost or is_deleted or (share is not None and not rows)):
         return
     topic = old_topic(rows, share)
-    reports.apply_withdrawals(topic.gid)
-    stored = {bytes(challenge.party): challenge for challenge in topic.challenges()}
+    reports.apply_withdrawals(reports_about([topic.gid]))
+    stored = topic.challenges()
     own = stored.pop(topic.me, None)
     due = due_among(stored.values(), topic, snapshot.now)
     has_news = _vouch_for_old(topic, snapshot, due)
     has_news |= is_deleted and reports.record_deleted(topic)
     if rows:
-        expire_proofs(rows[0], topic.gid)
+        expire_proofs(rows[0], reports_about([topic.gid]), snapshot.now)
         snapshot.read_old_quorums()
     for old in snapshot.old_quorums.values():
         expire_override(old)
@@ -110,7 +113,7 @@ def _exchange_old(snapshot: Snapshot, *, is_asked: bool) -> None:
     elif (asked := challenges.ask_old_holders(topic, own, snapshot)) is not None:
         own, has_news = asked, True
     # The others' reports are passed on too, because a holder that has lost a share may not stay to repeat its own.
-    losses = _signed(ShareReport.objects.filter(gid=topic.gid))
+    losses = _signed(reports_about([topic.gid]))
     _send(topic, snapshot, [*losses, *_for_room(own, stored.values())], due, has_news=has_news)
 
 
@@ -118,8 +121,7 @@ def _vouch_for_old(topic: Topic, snapshot: Snapshot, due: list[ProofChallenge]) 
     """Record what has changed about this vertex's old shares, and answer these challenges. Return whether it signed."""
     if snapshot.old_share is None:
         due = []
-    missing = ShareReport.objects.filter(gid=topic.gid, state="missing")
-    reported = set(map(bytes, missing.values_list("party", flat=True)))
+    reported = {bytes(report.party) for report in reports_about([topic.gid]) if report.is_missing}
     own = snapshot.check_old_share() if due or topic.me in reported else None
     has_news = False
     for party, (share, status) in snapshot.checks.get(topic.gid, {}).items():

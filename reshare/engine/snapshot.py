@@ -22,6 +22,7 @@ from reshare.evidence.counting import attempt_of, converted, rule_receipts
 from reshare.models import Reshare
 from reshare.orders import sharing_orders
 from reshare.possession.old_quorum import OldQuorum, old_quorum, records_of_old
+from reshare.possession.queries import living_shares_of
 from reshare.possession.quorums import Quorum, passed_deadlines
 from reshare.possession.reports import check_own
 from reshare.possession.status import Records, ShareCheck, ShareHolder, holders_of, records_of_new
@@ -245,9 +246,8 @@ def _check_other_parties(snapshot: Snapshot, gid: bytes, parties: Iterable[bytes
     """Read back the shares that these parties have on this vertex, instead of asking. Return whether there are any."""
     if not (others := set(parties) - {snapshot.view.me}):
         return False
-    shares = KeyShare.objects.filter(gid=gid, identity__public__in=others, state__in=KeyShare.LIVING)
     checks = snapshot.checks.setdefault(gid, {})
-    for share in shares.select_related("identity"):
+    for share in living_shares_of(gid, others):
         if not is_given_up(share) and (status := check_own(share)) != HolderStatus.SILENT:
             checks[bytes(share.identity.public)] = ShareCheck(share, status)
     return not others.isdisjoint(checks)

@@ -314,8 +314,7 @@ def statement_of(name: str, row: Reshare) -> dict[str, Any]:
 
 def equivocating_parties(row: Reshare) -> list[str]:
     """Return the keygen ids of parties that signed contradicting receipts, in any attempt to replace these shares."""
-    rows = Reshare.objects.filter(identity_id=row.identity_id, gid=row.gid).values_list("conflicts", flat=True)
-    return sorted({party for pairs in rows for party, *_ in pairs})
+    return sorted({party for pairs in queries.conflicts_about(row) for party, *_ in pairs})
 
 
 def describe_decisions(row: Reshare) -> list[dict[str, Any]]:

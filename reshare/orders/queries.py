@@ -320,3 +320,9 @@ def free_bulk_places(bulk_id: UUID, *, at_once: int, unanswered: float) -> int:
 def try_lock_deletion(deletion_id: UUID) -> bool:
     """Lock a row of the deletion table if no other transaction has locked it. Return whether this succeeded."""
     return bool(execute("SELECT FROM audit_deletion WHERE id = %s FOR UPDATE SKIP LOCKED", [deletion_id]))
+
+
+def conflicts_about(row: Reshare) -> list[list[list[str]]]:
+    """Return `Reshare.conflicts` of each attempt of a party to replace the same shares."""
+    query = "SELECT conflicts FROM reshare_reshare WHERE identity_id = %s AND gid = %s"
+    return [conflicts for (conflicts,) in fetch(query, [row.identity_id, row.gid])]

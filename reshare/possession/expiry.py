@@ -1,6 +1,6 @@
 """The records that keep expired evidence expired, so that a clock that is set back can't revive it."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from datetime import datetime
 
 from django.db import transaction
@@ -19,15 +19,27 @@ def expire_hello(row: Reshare, now: datetime) -> None:
         row.hello_expired = True
 
 
-def expire_proofs(row: Reshare, gid: bytes) -> None:
-    """Record which proofs of an attempt's generation `gid` have expired. Restart timeouts that begin in the future."""
-    reports = list(ShareReport.objects.filter(gid=gid))
+def expire_proofs(row: Reshare, reports: Iterable[ShareReport], seen_at: datetime) -> bool:
+    """Record which of an attempt's proofs have expired, and restart timeouts that begin in the future.
+
+    `seen_at` is the time at which the caller evaluates them. Return whether a report may have changed.
+    """
+    if not (outdated := [report for report in reports if _outdated_fields(row, report, seen_at)]):
+        return False
     now = clock.now()  # later than all that was read, unless the clock was set back
-    for report in reports:
-        if not report.is_expired and not has_fresh_proof(row, report, now):
-            _unchanged(report).update(is_expired=True)
-        if report.asked_since is not None and report.asked_since > now:
-            _unchanged(report).update(asked_since=now)
+    for report in outdated:
+        if fields := _outdated_fields(row, report, now):
+            _unchanged(report).update(**fields)
+    return True
+
+
+def _outdated_fields(row: Reshare, report: ShareReport, now: datetime) -> dict[str, object]:
+    fields: dict[str, object] = {}
+    if not report.is_expired and not has_fresh_proof(row, report, now):
+        fields["is_expired"] = True
+    if report.asked_since is not None and report.asked_since > now:
+        fields["asked_since"] = now
+    return fields
 
 
 def _unchanged(report: ShareReport) -> QuerySet[ShareReport]:

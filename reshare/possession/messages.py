@@ -5,6 +5,7 @@ A message is ``msgpack(["possession", payload, signature])``.
 
 import os
 from enum import StrEnum
+from functools import lru_cache
 from typing import Annotated, Final, Literal
 
 import msgspec
@@ -68,8 +69,11 @@ def sign(identity: Identity, message: Challenge | Report) -> bytes:
 
 def parse(encoded: bytes) -> Challenge | Report | None:
     """Return the message, or None unless it is well formed and signed by the party that it names."""
-    if len(encoded) > MAX_BYTES:
-        return None
+    return _verified(encoded) if len(encoded) <= MAX_BYTES else None
+
+
+@lru_cache(maxsize=256)  # each answer repeats its challenge
+def _verified(encoded: bytes) -> Challenge | Report | None:
     try:
         _, payload, signature = msgspec.msgpack.decode(encoded, type=tuple[Literal["possession"], bytes, bytes])
         message: Challenge | Report = msgspec.msgpack.decode(payload, type=Challenge | Report)

@@ -11,11 +11,11 @@ from datetime import datetime
 from functools import cached_property
 from typing import Any, NotRequired, TypedDict
 
-from audit.holdings import standing
 from keys import clock
 from keys.receipts.receipts import find_by_gids
 from keys.receipts.signed import Receipt
-from reshare.models import Reshare, ShareReport
+from reshare.models import Reshare
+from reshare.possession import queries
 from reshare.possession.outages import outages_of
 from reshare.possession.quorums import Quorum
 from reshare.possession.status import Loss, Records, ShareCheck, ShareHolder, holders_of, is_recent
@@ -136,9 +136,9 @@ def old_quorum(
 def records_of_old(gids: Collection[bytes], *, has_losses: bool = True) -> dict[bytes, Records]:
     """Return the records about these generations and their attempts. Holdings only matter after a recorded loss."""
     reports, holdings = defaultdict(list), defaultdict(list)
-    for report in ShareReport.objects.filter(gid__in=gids):
+    for report in queries.reports_about(gids):
         reports[bytes(report.gid)].append(report)
-    for holding in standing().filter(origin__in=gids) if has_losses else ():
+    for holding in queries.standing_holdings(gids) if has_losses else ():
         holdings[bytes(holding.origin)].append(holding)
     return {gid: Records(reports[gid], holdings[gid]) for gid in gids}
 

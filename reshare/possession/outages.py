@@ -3,15 +3,12 @@
 from collections.abc import Collection, Iterable
 from uuid import uuid5
 
-from django.db.models import F, Q
-
 from audit import services as audit
-from audit.models import Decision
-from keys.models import Receipt as StoredReceipt
 from keys.receipts.signed import PROMISED, STORED, Receipt, parse_unverified
 from keys.receipts.signers import signer_of
 from mpc.identity import encode_keygen_id
-from reshare.models import MovedKey, Reshare, ResponseCount
+from reshare.models import MovedKey, ResponseCount
+from reshare.possession import queries
 
 WAIVE = "waive"  # the kind of the decision
 
@@ -34,9 +31,8 @@ def outages_of(gid: bytes, party: bytes) -> dict[str, int]:
 
 def _vertices_of(gid: bytes, party: bytes) -> list[str]:
     """Return the vertices at which a party has stored or dealt its share of `gid`, or else another name for it."""
-    about = Q(gid=gid) | Q(gid__in=Reshare.objects.filter(new_gid=gid).values("gid"))
-    signed = StoredReceipt.objects.filter(about, party=party, kind__in=(STORED, PROMISED))
-    vertices = {vertex_of(parse_unverified(bytes(encoded))) for encoded in signed.values_list("encoded", flat=True)}
+    signed = queries.receipts_of_holder(gid, party, [STORED, PROMISED])
+    vertices = {vertex_of(parse_unverified(encoded)) for encoded in signed}
     return sorted(vertices) or [_name_in_move(gid, party) or party.hex()]
 
 
@@ -51,14 +47,11 @@ def record_response(gid: bytes, party: bytes) -> None:
     """End the outage of the vertex that holds a party's share of `gid`. Call this in a transaction."""
     vertices = _vertices_of(gid, party)
     for vertex in vertices:
-        count = ResponseCount.objects.filter(vertex=vertex)
-        if not count.update(number=F("number") + 1):
-            ResponseCount.objects.get_or_create(vertex=vertex)
-            count.update(number=F("number") + 1)
+        queries.count_response_later(vertex)
     _withdraw_proposals(vertices)
 
 
 def _withdraw_proposals(vertices: Collection[str]) -> None:
-    for proposal in Decision.objects.filter(kind=WAIVE, state=Decision.State.PROPOSED):
+    for proposal in queries.proposed_waivers():
         if any(holder.get("vertex") in vertices for holder in proposal.statement["holders"]):
             audit.withdraw([proposal.id], asked_by=proposal.asked_by)

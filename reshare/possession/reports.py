@@ -23,8 +23,8 @@ from mpc.identity import encode_keygen_id
 from mpc.reshare import verify_hellos
 from mpc.schemes import group_of
 from reshare.evidence import preimages
-from reshare.models import Reshare, ShareReport
-from reshare.possession import messages
+from reshare.models import ProofChallenge, Reshare, ShareReport
+from reshare.possession import messages, queries
 from reshare.possession.messages import Challenge, Report, ShareState
 from reshare.possession.outages import record_response
 from reshare.possession.topics import Topic
@@ -47,37 +47,39 @@ def microseconds(time: datetime) -> int:
     return (time - _EPOCH) // _MICROSECOND
 
 
-@transaction.atomic
+@transaction.atomic(savepoint=False)
 def record_asked(gid: bytes, parties: Iterable[bytes], now: datetime) -> None:
     """Record that these holders were challenged, unless an earlier challenge is still unanswered."""
     for party in sorted(parties):
-        known = _locked(gid, party)
+        known = queries.lock_report(gid, party)
         known.asked_since = min(known.asked_since or now, now)
-        known.save(update_fields=["asked_since"])
+        queries.save_later(known, ["asked_since"])
 
 
 def forget_asked(gid: bytes) -> None:
     """Record that no step waits for the holders' answers any more, so that none of them counts as overdue."""
-    for report_id in ShareReport.objects.filter(gid=gid).exclude(asked_since=None).values_list("id", flat=True):
-        ShareReport.objects.filter(id=report_id).update(asked_since=None)  # one lock at a time
+    for report in queries.reports_about([gid]):
+        if report.asked_since is not None:
+            report.asked_since = None
+            queries.save_later(report, ["asked_since"])  # one lock at a time
 
 
-def receive_answer(topic: Topic, report: Report, encoded: bytes) -> bool:
+def receive_answer(topic: Topic, report: Report, encoded: bytes, newest: ProofChallenge | None) -> bool:
     """Store a holder's report about a topic, and return whether it was news.
 
-    Only the first answer to this party's newest challenge is a proof, so that no replay can revive an expired one.
+    Only the first answer to this party's `newest` challenge is a proof, so that no replay can revive an expired one.
     """
     # This party's own report about an old share counts too. If it has restored the share since, it then withdraws it.
     if report.party not in topic.holders or (report.party == topic.me and not topic.is_old):
         return False
-    challenge = messages.parse(report.challenge)
-    newest = topic.challenges().filter(party=topic.me, message=report.challenge).values_list("occasions", flat=True)
-    if not isinstance(challenge, Challenge) or report.party == topic.me or (occasions := newest.first()) is None:
+    if report.party == topic.me or newest is None or newest.message != report.challenge:
+        return store(report, encoded)
+    if not isinstance(challenge := messages.parse(report.challenge), Challenge):
         return store(report, encoded)
     has_no_share = report.state == ShareState.MISSING or (topic.is_old and report.state == ShareState.ERASED)
     if not (has_no_share or _has_valid_proof(report, topic)):
         return False
-    return store(report, encoded, asked=Asked(_EPOCH + challenge.asked_at * _MICROSECOND, occasions))
+    return store(report, encoded, asked=Asked(_EPOCH + challenge.asked_at * _MICROSECOND, newest.occasions))
 
 
 def _has_valid_proof(report: Report, topic: Topic) -> bool:
@@ -97,7 +99,7 @@ def _public_share(row: Reshare, party: bytes, *, is_old: bool) -> bytes | None:
     return described.old.public_shares[described.old.identities.index(party)] if described else None
 
 
-@transaction.atomic
+@transaction.atomic(savepoint=False)
 @audit.recorded_last()
 def store(report: Report, encoded: bytes | None, *, asked: Asked | None = None, is_own: bool = False) -> bool:
     """Store a holder's report unless a later one is known. Return whether anything changed.
@@ -105,7 +107,7 @@ def store(report: Report, encoded: bytes | None, *, asked: Asked | None = None, 
     The caller must have verified the signature, and that the party holds a share of the generation. `asked` is this
     vertex's challenge that the report answers. An answer that vouches for a share must have a verified proof.
     """
-    known, now = _locked(report.gid, report.party), clock.now()
+    known, now = queries.lock_report(report.gid, report.party), clock.now()
     before = vars(known).copy()
     if asked is not None and not is_own and not _is_first_answer(known, asked):
         asked = None
@@ -121,7 +123,7 @@ def store(report: Report, encoded: bytes | None, *, asked: Asked | None = None, 
             known.occasions = sorted({*known.occasions, *asked.occasions})
         known.asked_since = None
     if changed := [name for name, value in vars(known).items() if value != before[name]]:
-        known.save(update_fields=changed)
+        queries.save_later(known, changed)
     if not is_own and (known.serial != before["serial"] or asked is not None):
         record_response(report.gid, report.party)
     return bool(changed)
@@ -137,13 +139,18 @@ def _is_first_answer(known: ShareReport, asked: Asked) -> bool:
     return known.missing_at is None and not set(asked.occasions) <= set(known.occasions)
 
 
-def apply_withdrawals(gid: bytes) -> None:
-    """Apply the withdrawals of losses that came too soon, if their time has come. A room doesn't repeat them."""
-    for party in ShareReport.objects.filter(gid=gid).exclude(next_state="").values_list("party", flat=True):
+def apply_withdrawals(reports: Iterable[ShareReport]) -> bool:
+    """Apply the withdrawals of losses that came too soon, if their time has come. A room doesn't repeat them.
+
+    Return whether a report may have changed.
+    """
+    waiting = [report for report in reports if report.next_state]
+    for report in waiting:
         with transaction.atomic(), audit.recorded_last():
-            known = _locked(gid, bytes(party))
+            known = queries.lock_report(bytes(report.gid), bytes(report.party))
             _take_next_state(known, clock.now(), may_wait=True)
             known.save()
+    return bool(waiting)
 
 
 def _take_next_state(known: ShareReport, now: datetime, *, may_wait: bool) -> None:
@@ -175,10 +182,6 @@ def _record_change(known: ShareReport, now: datetime) -> None:
         audit.record(action="holder.share_found", actor="system", subject=subject, data=data)
 
 
-def _locked(gid: bytes, party: bytes) -> ShareReport:
-    return ShareReport.objects.select_for_update().get_or_create(gid=gid, party=party)[0]
-
-
 # This vertex's own shares. Only workers can call these functions.
 
 
@@ -204,7 +207,7 @@ def record_own(share: KeyShare, status: HolderStatus, occasions: Collection[str]
     if status == HolderStatus.SILENT:
         record_asked(gid, [me], now)
         return False
-    known = ShareReport.objects.filter(gid=gid, party=me).first() or ShareReport()
+    known = queries.report_of(gid, me)
     state = _state_of(share, status)
     report, encoded = Report(me, gid, max(microseconds(now), known.serial + 1), state), None
     if known.is_missing != (state == ShareState.MISSING):
@@ -219,7 +222,7 @@ def record_own(share: KeyShare, status: HolderStatus, occasions: Collection[str]
 
 def answer(share: KeyShare, topic: Topic, challenge: bytes) -> bytes | None:
     """Return the signed answer to a challenge, or None if this party can't give one now. Call `record_own` first."""
-    known = ShareReport.objects.get(gid=topic.gid, party=topic.me)
+    known = queries.report_of(topic.gid, topic.me)
     state = ShareState.UNPAIRED if known.is_unpaired else ShareState(known.state)
     about = topic.me, topic.gid, known.serial, state, challenge
     try:
@@ -234,7 +237,7 @@ def answer(share: KeyShare, topic: Topic, challenge: bytes) -> bytes | None:
 
 def answer_erased(topic: Topic, challenge: bytes) -> bytes | None:
     """Return the signed answer that this party has given its share up, or None if its identity key is gone too."""
-    known = ShareReport.objects.filter(gid=topic.gid, party=topic.me).first() or ShareReport()
+    known = queries.report_of(topic.gid, topic.me)
     serial = max(microseconds(clock.now()), known.serial + 1)
     with suppress(ShareUnusable, KeystoreUnavailable):
         report = Report(topic.me, topic.gid, serial, ShareState.ERASED, challenge)
@@ -244,7 +247,7 @@ def answer_erased(topic: Topic, challenge: bytes) -> bytes | None:
 
 def record_deleted(topic: Topic) -> bool:
     """Sign once that this party's user has deleted its old share. Return whether there is a new report."""
-    known = ShareReport.objects.filter(gid=topic.gid, party=topic.me).first() or ShareReport()
+    known = queries.report_of(topic.gid, topic.me)
     last = messages.parse(bytes(known.message or b""))
     if isinstance(last, Report) and last.state in (ShareState.MISSING, ShareState.ERASED):
         return False

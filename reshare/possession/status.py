@@ -21,7 +21,6 @@ from enum import StrEnum
 from types import MappingProxyType
 from typing import NamedTuple, NotRequired, TypedDict
 
-from audit.holdings import standing
 from audit.losses import lost_among
 from audit.models import Holding
 from keys import clock
@@ -31,10 +30,12 @@ from keys.receipts.signed import AUTOMATIC, CONFIRMED, DELETED, STORED, Receipt
 from mpc.identity import encode_keygen_id
 from reshare.evidence.counting import counted_receipts
 from reshare.models import Reshare, ShareReport
+from reshare.possession import queries
 from reshare.possession.messages import ShareState
 from reshare.possession.outages import current_outages
 from reshare.possession.quorums import Quorum
 from reshare.rule.types import Holder, HolderStatus
+from vertex.postgres.rows import new
 
 FRESH = timedelta(minutes=2)
 PATIENCE = timedelta(seconds=15)  # after this, a holder that hasn't answered a challenge counts as not responding
@@ -141,7 +142,7 @@ def holders_of(
         waived = _waived_statuses(row.waivers, now)
     holders = []
     for party in quorum.parties:
-        report = reports.get(party) or ShareReport()
+        report = reports.get(party) or new(ShareReport)
         loss = _loss_of(quorum, party, report, erased, recorded, now, is_checked=party in checks)
         if party in stored and party == bytes(row.identity.public) and row.new_share_id is None:
             loss = Loss.MISSING  # it has stored that share at its earlier vertex, and was restored from a backup
@@ -153,8 +154,9 @@ def holders_of(
 
 def records_of_new(row: Reshare, *, has_losses: bool = True) -> Records:
     """Return the records about an attempt's new generation. Holdings only matter after a recorded loss."""
-    holdings = standing().filter(origin__in=[row.gid, row.new_gid], gid=row.new_gid) if has_losses else []
-    return Records(list(ShareReport.objects.filter(gid=row.new_gid)), list(holdings))
+    gid = bytes(row.new_gid or b"")
+    holdings = queries.standing_holdings([bytes(row.gid or b""), gid]) if has_losses else []
+    return Records(queries.reports_about([gid]), [holding for holding in holdings if holding.gid == gid])
 
 
 def holders_now(row: Reshare) -> list[ShareHolder]:

@@ -3,10 +3,9 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from django.db.models import QuerySet
-
 from keys.models import KeyShare, PartyIdentity
 from reshare.models import ProofChallenge, Reshare
+from reshare.possession import queries
 
 
 class Topic(NamedTuple):
@@ -36,9 +35,17 @@ class Topic(NamedTuple):
     def has_room(self) -> bool:
         return any(row.session_id is not None for row in self.rows)
 
-    def challenges(self) -> QuerySet[ProofChallenge]:
+    def is_other_asker(self, party: bytes) -> bool:
+        """Return whether a party may challenge the holders, and is not this one."""
+        return party != self.me and party in self.askers
+
+    def challenges(self) -> dict[bytes, ProofChallenge]:
         """Return each party's newest challenge."""
-        return ProofChallenge.objects.filter(identity=self.identity, subject=self.subject)
+        return {bytes(row.party): row for row in queries.challenges_about(self.identity.id, self.subject)}
+
+    def challenge_of(self, party: bytes) -> ProofChallenge:
+        """Return the row for one party's challenges. Create it if it is missing."""
+        return queries.challenge_of(self.identity.id, self.subject, party)
 
 
 def new_topic(row: Reshare) -> Topic:

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from keys import clock
 from mpc.identity import encode_keygen_id
 from reshare.models import ProofChallenge
-from reshare.possession import messages
+from reshare.possession import messages, queries
 from reshare.possession.messages import Challenge, Report
 from reshare.possession.status import PATIENCE
 from reshare.possession.topics import Topic
@@ -25,39 +25,39 @@ class UnansweredChallenge(NamedTuple):
     since: datetime
 
 
-def note_challenge(topic: Topic, challenge: Challenge) -> None:
+def note_challenge(topic: Topic, row: ProofChallenge, serial: int) -> None:
     """Await the holders' answers to a challenge, unless it is known. An earlier unanswered one keeps its time."""
-    if topic.is_old or not topic.has_room or challenge.party not in topic.askers - {topic.me}:
+    if topic.is_old or not topic.has_room or serial <= row.noted_serial:
         return
-    row, _ = ProofChallenge.objects.get_or_create(identity=topic.identity, subject=topic.subject, party=challenge.party)
-    if challenge.serial > row.noted_serial:
-        asked = {party.hex(): clock.now().isoformat() for party in topic.holders - {topic.me, challenge.party}}
-        ProofChallenge.objects.filter(id=row.id).update(
-            noted_serial=challenge.serial, unanswered=asked | row.unanswered
-        )
+    awaited = (party.hex() for party in topic.holders - {topic.me, bytes(row.party)})
+    row.noted_serial, row.unanswered = serial, dict.fromkeys(awaited, clock.now().isoformat()) | row.unanswered
+    queries.save_later(row, ["noted_serial", "unanswered"])
 
 
-def note_report(topic: Topic, report: Report, *, is_news: bool) -> None:
-    """Stop awaiting a holder's answer to the challenge that its report repeats. News ends all waits for it."""
+def note_report(topic: Topic, report: Report, known: dict[bytes, ProofChallenge], *, is_news: bool) -> None:
+    """Stop awaiting a holder's answer to the challenge that its report repeats. News ends all waits for it.
+
+    `known` are the topic's challenges by party.
+    """
     if topic.is_old:
         return
-    rows = topic.challenges().filter(unanswered__has_key=report.party.hex())
-    challenge = messages.parse(report.challenge)
-    if isinstance(challenge, Challenge) and challenge.subject == topic.subject:
-        note_challenge(topic, challenge)  # a room's reports are read before its challenges
-        rows = rows if is_news else rows.filter(party=challenge.party, noted_serial=challenge.serial)
-    elif not is_news:
-        return
-    for row in rows.only("unanswered"):
-        del row.unanswered[report.party.hex()]
-        row.save(update_fields=["unanswered"])
+    answered = known if is_news else {}
+    asked = messages.parse(report.challenge)
+    if isinstance(asked, Challenge) and asked.subject == topic.subject and topic.is_other_asker(asked.party):
+        row = known.get(asked.party) or topic.challenge_of(asked.party)
+        note_challenge(topic, row, asked.serial)  # a room's reports are read before its challenges
+        if is_news or row.noted_serial == asked.serial:
+            answered = answered | {asked.party: row}
+    for row in answered.values():
+        if row.unanswered.pop(report.party.hex(), None) is not None:
+            queries.save_later(row, ["unanswered"])
 
 
 def overdue_answers(topic: Topic) -> Iterator[UnansweredChallenge]:
     """Yield the answers that other parties have awaited for too long."""
     now = clock.now()
-    for asker, holders in topic.challenges().values_list("party", "unanswered"):
-        for holder, time in holders.items():
+    for asker, row in topic.challenges().items():
+        for holder, time in row.unanswered.items():
             if now > (since := datetime.fromisoformat(time)) + PATIENCE:
-                parties = encode_keygen_id(bytes(asker)), encode_keygen_id(bytes.fromhex(holder))
+                parties = encode_keygen_id(asker), encode_keygen_id(bytes.fromhex(holder))
                 yield UnansweredChallenge(*parties, since)

@@ -221,7 +221,7 @@ def test_answer_without_a_proof_does_not_vouch_for_an_old_share(sites):
     sites.vote(rows, "b", abort)
     row = row_at(sites, rows, "b")
     topic = old_topic([row])
-    challenge = bytes(topic.challenges().get(party=topic.me).message)
+    challenge = bytes(topic.challenges()[topic.me].message)
     answer = Report(reader.identity.public, reader.gid, 1, ShareState.READY, challenge)
     assert not inbox.receive([topic], messages.sign(reader.identity, answer), answer)
     sites.run()

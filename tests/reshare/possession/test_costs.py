@@ -1,0 +1,65 @@
+"""The exchange of proofs repeats no work, and keeps no holder from answering."""
+
+import pytest
+
+from keys.sessions import receipt_exchange, services, worker
+from keys.sessions.lease import claim
+from relay.client import RelayUnavailable
+from reshare.engine import executor
+from reshare.possession import messages
+from tests.decided import confirm
+from tests.reshare.ledger.checkpoints import pending_reshare
+from tests.reshare.possession.scene import deletion_at, row_at
+
+pytestmark = pytest.mark.check
+
+
+@pytest.fixture
+def rows(sites):
+    """A pending reshare of a 2-of-2 key from a and b to a and d. One confirmation completes it."""
+    return pending_reshare(sites, "ab", "ad")
+
+
+@pytest.fixture
+def challenged(sites, rows):
+    """Let a confirm, so that its challenge is in the room. Nobody has read it."""
+    sites.down.update("bd")
+    sites.vote(rows, "a")
+    assert deletion_at(sites, rows, "a").held == "confirmation"
+
+
+def snapshots_of_one_turn(sites, rows, name, monkeypatch):
+    """Wake a vertex's session, run it until it is parked, and return how often it has read its key's state."""
+    taken, take = [], executor.take_snapshots
+    monkeypatch.setattr(executor, "take_snapshots", lambda shares: taken.extend(shares) or take(shares))
+    services.wake(row_at(sites, rows, name).session)
+    assert worker.run_next_session("protocol")
+    return len(taken)
+
+
+@pytest.mark.usefixtures("challenged")
+@pytest.mark.parametrize("name", ["a", "d"], ids=["a held confirmation", "a new challenge"])
+def test_turn_without_a_step_takes_one_snapshot(sites, rows, monkeypatch, name):
+    assert snapshots_of_one_turn(sites, rows, name, monkeypatch) == 1
+
+
+def test_order_takes_effect_while_the_relay_is_down(sites, rows):
+    confirm(row_at(sites, rows, "a"))
+    sites.vertex.relay.down = RelayUnavailable("off")
+    assert worker.run_next_session("protocol")
+    assert deletion_at(sites, rows, "a").held == "confirmation"
+
+
+@pytest.mark.usefixtures("challenged")
+def test_challenge_ends_a_joiners_wait_for_receipts(sites, rows, monkeypatch):
+    waits, exchange = [], receipt_exchange.exchange
+
+    def without_waiting(*arguments, wait, **options):
+        waits.append(wait)
+        return exchange(*arguments, wait=0, **options)
+
+    monkeypatch.setattr(receipt_exchange, "exchange", without_waiting)
+    services.wake(row_at(sites, rows, "d").session)
+    [entry] = receipt_exchange.exchange_receipts(*claim(["reshare"]), wait=60).entries
+    assert isinstance(messages.parse(entry), messages.Challenge)
+    assert len(waits) == 1
