@@ -1,5 +1,6 @@
 """The SQL for receipts, the statements that they are about, and the heads of other parties' audit logs."""
 
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
@@ -84,9 +85,13 @@ def receipts_signed_by(gid: bytes, parties: Iterable[bytes]) -> list[bytes]:
 
 
 def receipts_of_each(gids: Iterable[bytes]) -> list[list[bytes]]:
-    """Return the encoded receipts about each set of shares, the oldest first, in one round trip."""
-    found = fetch_each("SELECT encoded FROM keys_receipt WHERE gid = %s ORDER BY id", [[gid] for gid in gids])
-    return [[encoded for (encoded,) in rows] for rows in found]
+    """Return the encoded receipts about each set of shares, the oldest first, in one statement."""
+    wanted, found = list(gids), defaultdict[bytes, list[bytes]](list)
+    # Sorting here keeps PostgreSQL from walking through all receipts in the order of their ids.
+    rows = fetch("SELECT id, gid, encoded FROM keys_receipt WHERE gid = ANY(%s::bytea[])", [wanted]) if wanted else []
+    for _, gid, encoded in sorted(rows):
+        found[gid].append(encoded)
+    return [found[gid] for gid in wanted]
 
 
 def insert_statement_later(*, subject: bytes, digest: bytes, preimage: bytes) -> None:

@@ -1,5 +1,6 @@
 """The SQL of snapshots, of the commit rule's steps, and of the deletion table."""
 
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Any, NamedTuple
@@ -41,7 +42,7 @@ class FoundAttempt(NamedTuple):
 
 
 def attempts_of_each(shares: Sequence[tuple[bytes, bytes]]) -> list[list[FoundAttempt]]:
-    """Return the attempts that have begun, for each party and generation (`gid`). This takes one round trip."""
+    """Return the attempts that have begun, for each party and generation (`gid`). This takes one statement."""
     query = f"""
         SELECT {{attempt:-hellos}}, {{identity}}, {{old}}, {{new}}, deletion.state, clock_timestamp(),
                EXISTS (SELECT FROM reshare_sharingorder AS given
@@ -64,10 +65,15 @@ def attempts_of_each(shares: Sequence[tuple[bytes, bytes]]) -> list[list[FoundAt
           LEFT JOIN keys_keyshare AS old ON old.id = old_share_id
           LEFT JOIN keys_keyshare AS new ON new.id = new_share_id
           LEFT JOIN audit_deletion AS deletion ON deletion.attempt = encode(rid, 'hex') AND party = public
-         WHERE public = %s AND attempt.gid = %s AND rid IS NOT NULL
+         WHERE public = ANY(%s::bytea[]) AND attempt.gid = ANY(%s::bytea[]) AND rid IS NOT NULL
     """  # noqa: S608 - all parts are constants
     models: dict[str, type[Model]] = {"identity": PartyIdentity, "old": KeyShare, "new": KeyShare}
-    return [[_found_attempt(*row) for row in rows] for rows in fetch_each(query, shares, attempt=Reshare, **models)]
+    found = defaultdict[tuple[bytes, bytes], list[FoundAttempt]](list)
+    given = [[party for party, _ in shares], [gid for _, gid in shares]]
+    for row in fetch(query, given, attempt=Reshare, **models) if shares else ():
+        attempt = _found_attempt(*row)
+        found[bytes(attempt.row.identity.public), bytes(attempt.row.gid or b"")].append(attempt)
+    return [found[share] for share in shares]
 
 
 def _found_attempt(

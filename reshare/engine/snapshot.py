@@ -106,7 +106,7 @@ class Snapshot:
 def take_snapshots(shares: Sequence[tuple[bytes, bytes]]) -> list[Snapshot]:
     """Read everything that the commit rule must know about each party and generation of shares (`gid`).
 
-    Their queries share the round trips to the database.
+    They share the queries for attempts and receipts.
     """
     attempts = queries.attempts_of_each(shares)
     signed = receipts.find_by_gids(gid for _, gid in shares)

@@ -21,6 +21,7 @@ WAITING, DUE = 50, 6  # keys
 RESHARES = 5
 WINDOW = 60.0  # seconds in which a load is measured
 FOLLOW_UP = 16.0  # seconds after a reshare's end in which its follow-up tasks and letters count too
+CHECKED_WITHIN = 70.0  # seconds between two checks of the waiting reshares, at most
 RESTED_AFTER = 60.0  # seconds until holders answer at once again, because quick aborts reach their limit on answers
 DUE_IN, DUE_EVERY = 20.0, 10.0  # seconds until the first deadline, and between two
 
@@ -151,6 +152,11 @@ def _counted(side: Side, load: Usage, costs: list[Usage], *, follow_up: float = 
 
 def _extra_load(state: str, sides: Sequence[Side], idle: dict[Side, Usage], bar: float) -> Iterator[Figure]:
     _age_by_a_day(sides)
+    # Spreading has brought polls forward. The first check postpones them again, and plans the rare polls that remain.
+    time.sleep(CHECKED_WITHIN)
+    for database in (database for side in sides for database in side.databases):
+        queries.spread_rare_polls(database)
+    time.sleep(CHECKED_WITHIN)
     loads = _loads(sides)
     before, after = (loads[side].over(60) - idle[side].over(60) for side in sides)
     yield _ratio(f"extra statements per minute with {WAITING} {state} keys", before.statements, after.statements, bar)

@@ -475,13 +475,22 @@ def has_due_work(connection: Connection) -> bool:
 
 def spread_due_times(connection: Connection) -> None:
     """Spread the next polls of sessions, and the next comparisons of generations, evenly over their longest pause."""
-    for table, column, unit in ("keys_protocolsession", "poll_at", "id"), ("audit_holding", "due_at", "origin"):
-        connection.execute(f"""
-            WITH due AS (SELECT {unit} AS unit, max({column}) AS at FROM {table} WHERE {column} > now() GROUP BY 1),
-                 spread AS (SELECT unit, (max(at) OVER () - now()) * (row_number() OVER () - 0.5) / count(*) OVER ()
-                                AS pause FROM due)
-            UPDATE {table} SET {column} = now() + pause FROM spread WHERE {unit} = unit AND {column} > now()
-        """)
+    _spread(connection, "keys_protocolsession", "poll_at", "id")
+    _spread(connection, "audit_holding", "due_at", "origin")
+
+
+def spread_rare_polls(connection: Connection) -> None:
+    """Spread the times after which waiting reshares are polled although they have no news."""
+    _spread(connection, "reshare_reshare", "poll_at", "id")
+
+
+def _spread(connection: Connection, table: str, column: str, unit: str) -> None:
+    connection.execute(f"""
+        WITH due AS (SELECT {unit} AS unit, max({column}) AS at FROM {table} WHERE {column} > now() GROUP BY 1),
+             spread AS (SELECT unit, (max(at) OVER () - now()) * (row_number() OVER () - 0.5) / count(*) OVER ()
+                            AS pause FROM due)
+        UPDATE {table} SET {column} = now() + pause FROM spread WHERE {unit} = unit AND {column} > now()
+    """)
 
 
 def expire_a_lease(connection: Connection) -> tuple[str, int]:
