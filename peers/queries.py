@@ -3,7 +3,8 @@
 from collections.abc import Collection, Sequence
 from uuid import UUID
 
-from vertex.postgres.rows import fetch
+from peers.models import FormerCard
+from vertex.postgres.rows import fetch, select
 
 _HOLDERS = """
     SELECT held.party, peer.name FROM peers_peerparty AS held JOIN peers_peer AS peer ON peer.id = held.peer_id
@@ -15,6 +16,11 @@ _HOLDERS = """
 def holders_of(parties: Collection[bytes]) -> list[tuple[bytes, str | None]]:
     """Return each party of a peer with the peer's name, and then each party of this vertex with None."""
     return fetch(_HOLDERS, [list(parties)] * 2)
+
+
+def former_cards() -> list[FormerCard]:
+    """Return the cards that operators have replaced or removed, in that order."""
+    return select(FormerCard, "true ORDER BY ended_at", [])
 
 
 def identity_keys() -> list[tuple[str, str]]:

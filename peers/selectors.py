@@ -10,6 +10,7 @@ from django.db.models.functions import Lower
 
 from keys.cards.signed import digits_of
 from keys.models import ApiUser, KeyShare, Policy
+from peers import queries
 from peers.models import FormerCard, Peer, PeerParty, RemovedParty, RemovedPeer
 from vertex.errors import ApiError
 from vertex.locks import locked_fairly
@@ -78,7 +79,7 @@ def keys_with_removed_holders() -> dict[UUID, datetime]:
 
 def former_cards() -> list[FormerCard]:
     """Return the last row of each identity key that a peer has had and none has now, in the order of their names."""
-    last = {row.digits: row for row in FormerCard.objects.order_by("ended_at")}
+    last = {row.digits: row for row in queries.former_cards()}
     present = set(map(digits_of, Peer.objects.values_list("identity_key", flat=True))) if last else set()
     return sorted((row for row in last.values() if row.digits not in present), key=lambda row: row.name.lower())
 

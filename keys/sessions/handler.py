@@ -164,9 +164,12 @@ class ReplayedHandler(SessionHandler):
         """Return the ledger entries and proofs of possession that the room's other parties need."""
         return []
 
-    def receive_report(self, session: ProtocolSession, message: bytes) -> bool:
-        """Store a message of that kind if it is a report that must precede the receipts. Return whether it was news."""
-        return False
+    def receive_report(self, session: ProtocolSession, message: bytes) -> bool | None:
+        """Store a message of that kind if it is a report that must precede the receipts, or else return None.
+
+        Return whether the key may now change.
+        """
+        return None
 
     def receive_ledger_message(self, session: ProtocolSession, message: bytes) -> bool:
         """Verify and store another party's message of that kind. Return whether the key may now change."""

@@ -54,7 +54,7 @@ class ExchangeResult:
     unfinished: bool = False
     notices: list[FailureNotice] = field(default_factory=list)
     entries: list[bytes] = field(default_factory=list)  # messages for the ledger, not verified yet
-    has_reports: bool = False  # whether new reports about shares were stored
+    has_reports: bool = False  # whether reports about shares were stored that may change the key
 
     def __add__(self, other: "ExchangeResult") -> "ExchangeResult":
         """Join the results of two relays."""
@@ -153,11 +153,11 @@ def _take_answer(
         for message in answer.messages
         if message.session.startswith(LEDGER) and stored.get(message.session) != message.body
     }
-    reports = set()
+    reports: dict[bytes, bool] = {}
     for entry in entries:
         lease.renew()
-        if replayed_handler_of(session).receive_report(session, entry):
-            reports.add(entry)
+        if (may_change_key := replayed_handler_of(session).receive_report(session, entry)) is not None:
+            reports[entry] = may_change_key
     store = partial(_store_answer, session, lease, answer, signers, stored, posted, is_own=url == session.relay)
     new, changes = together(commit_all, store)
     vars(session).update(changes)
@@ -167,9 +167,8 @@ def _take_answer(
     statements = [message for message in answer.messages if message.session.startswith(STATEMENT)]
     unknown = [statement.body for statement in statements if stored.get(statement.session) != statement.body]
     notices = read_notices(session, answer.messages)
-    return ExchangeResult(
-        new, unknown, unfinished, notices, [entry for entry in entries if entry not in reports], bool(reports)
-    )
+    others = [entry for entry in entries if entry not in reports]
+    return ExchangeResult(new, unknown, unfinished, notices, others, any(reports.values()))
 
 
 @transaction.atomic(savepoint=False)

@@ -12,6 +12,7 @@ from audit.holdings import SHORTEST_PAUSE
 from audit.models import Kit
 from keys import clock
 from keys.models import ApiUser, KeyShare
+from keys.shares.queries import has_kits
 from keystore import keystore
 from mpc.kit.header import Header, certified
 from mpc.schemes import scheme_of
@@ -106,4 +107,6 @@ def certificates_of(public_keys: Collection[str], *, user: ApiUser | None) -> di
 def certificates_of_share(share: KeyShare) -> dict[str, str]:
     """Return the certificates (hex) of a share's key by their kits' ids, for a reshare in which the share is dealt."""
     public_key = bytes(share.public_key or b"").hex()
+    if not has_kits(encodings_of(public_key)):  # as with most keys, and each step of a dealer asks
+        return {}
     return certificates_of([public_key], user=None)[public_key]

@@ -220,3 +220,8 @@ def has_serial(key_id: UUID, gid: bytes, party: bytes, kind: str, serial: int) -
     """Return whether a holding has the declaration with this serial, or a later one."""
     query = "SELECT FROM audit_holding WHERE (key_id, gid, party, kind) = (%s, %s, %s, %s) AND serial >= %s"
     return bool(execute(query, [key_id, gid, party, kind, serial]))
+
+
+def has_kits(public_keys: list[bytes]) -> bool:
+    """Return whether one of these public keys has a recovery kit."""
+    return bool(fetch("SELECT FROM audit_kit WHERE public_key = ANY(%s::bytea[]) LIMIT 1", [public_keys]))

@@ -55,11 +55,13 @@ def _receive_report(topic: Topic, encoded: bytes, report: Report, *, by_letter: 
         return False
     known = topic.challenges()
     must_post = _pass_on(topic, encoded, report, known.values(), by_letter=by_letter)
-    is_news = reports.receive_answer(topic, report, encoded, known.get(topic.me))
-    unanswered.note_report(topic, report, known, is_news=is_news)
-    if is_news and report.state == ShareState.MISSING and _outsiders(topic):
+    changed = reports.receive_answer(topic, report, encoded, known.get(topic.me))
+    unanswered.note_report(topic, report, known, is_news=bool(changed))
+    if changed and report.state == ShareState.MISSING and _outsiders(topic):
         _write_soon(topic)
-    return is_news or must_post
+    # Most reports answer another party's challenge. They show only that the holder responds, which can end a waiver.
+    is_response_news = by_letter or any(row.waivers or row.override for row in topic.rows)
+    return must_post or bool(changed if is_response_news else changed - {"serial", "reported_at"})
 
 
 def _pass_on(topic: Topic, encoded: bytes, report: Report, known: Iterable[ProofChallenge], *, by_letter: bool) -> bool:

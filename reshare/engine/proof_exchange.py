@@ -41,7 +41,7 @@ def exchange_proofs(snapshot: Snapshot) -> list[Reshare]:
 def _exchange_new(row: Reshare, snapshot: Snapshot) -> bool:
     """Exchange the proofs of an attempt's new shares. Return whether another party or an operator asks for them."""
     rid, topic = bytes(row.rid or b""), new_topic(row)
-    records = records_of_new(row, has_losses=snapshot.has_losses)
+    records = snapshot.records[rid]
     has_changed = reports.apply_withdrawals(records.reports)
     has_changed |= expire_proofs(row, records.reports, snapshot.now)
     expire_waivers(row)
@@ -52,9 +52,11 @@ def _exchange_new(row: Reshare, snapshot: Snapshot) -> bool:
     is_open = row.may_complete and (rid not in facts.aborted or rid in facts.committed)
     due = due_among(stored.values(), topic, snapshot.now) if is_open else []
     has_news = is_open and _vouch_for_new(topic, snapshot, due)
-    if has_changed or snapshot.checks.get(topic.gid):  # the results of read-backs are stored by now
+    # Since the snapshot, this pass may also have stored the result of a read-back, or the loss of its own share.
+    is_own_gone = row.new_share is not None and rid not in snapshot.view.new_keys
+    if has_changed or snapshot.checks.get(topic.gid) or is_own_gone or row.waivers:
         records = records_of_new(row, has_losses=snapshot.has_losses)
-    snapshot.holders[rid] = snapshot.new_holders(rid, records)
+        snapshot.holders[rid] = snapshot.new_holders(rid, records)
     if not is_open:
         challenges.withdraw(topic, own)
     elif (asked := challenges.ask_new_holders(topic, own, snapshot)) is not None:

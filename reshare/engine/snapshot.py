@@ -63,6 +63,7 @@ class Snapshot:
     checks: dict[bytes, dict[bytes, ShareCheck]] = field(default_factory=dict)  # of read-backs, by `gid` and party
     # The following are by `rid`, and only for attempts in which the new holders' proofs matter now.
     holders: dict[bytes, list[ShareHolder]] = field(default_factory=dict)
+    records: dict[bytes, Records] = field(default_factory=dict)  # from which `holders` were computed
     held: Mapping[bytes, Sequence[EnabledTransition]] = field(default_factory=dict)  # the moves that wait for proofs
     stored_holds: Mapping[bytes, tuple[str, bool]] = field(default_factory=dict)  # `Deletion.held` and `is_waiting`
     # The following are only set if somebody needs the old holders' proofs now, or one of their shares may be lost.
@@ -237,7 +238,7 @@ def _with_new_holders(
             snapshot, gid, (each.party for each in holders if not each.evidence.passes)
         ):
             holders = snapshot.new_holders(attempt.rid, records)
-        snapshot.holders[attempt.rid] = holders
+        snapshot.holders[attempt.rid], snapshot.records[attempt.rid] = holders, records
     evidence = {rid: [each.evidence for each in known] for rid, known in snapshot.holders.items()}
     return replace(snapshot, view=replace(view, holders=evidence))
 

@@ -30,6 +30,7 @@ from reshare.engine.snapshot import Snapshot, take_snapshots
 from reshare.evidence.counting import converted
 from reshare.models import Reshare
 from reshare.orders import sharing_orders
+from reshare.protocol.queries import attempts_that_made
 from reshare.rule import facts
 from reshare.rule.table import EnabledTransition, enabled
 
@@ -138,8 +139,8 @@ def expected_signers(
         known |= _holders_signers(_stored_receipts_of(old_share_id))
     elif any(receipt.kind == receipts.DELETED for receipt in signed):
         # A vertex that has left and joined again has no old share, but may have seen an absent party store its own.
-        for rid in Reshare.objects.filter(new_gid=row.gid).values_list("rid", flat=True)[:1]:
-            earlier = receipts.find(bytes(rid or b""))
+        for rid in attempts_that_made(bytes(row.gid or b""))[:1]:
+            earlier = receipts.find(rid)
             known |= _holders_signers([receipt for _, receipt in earlier if receipt.kind == receipts.STORED])
     replaced = _replaced_cards(row.id, row.began_at) if known and row.began_at is not None else {}
     # A new card may hold both an old party and the one that replaces it, and must not look like another holder's.

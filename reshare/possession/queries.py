@@ -1,13 +1,15 @@
 """The SQL of challenges and reports. Each pass of the commit rule and each message in a room needs several of them."""
 
 from collections.abc import Collection, Sequence
-from typing import Any
+from typing import Any, TypeVar
 from uuid import UUID
 
 from audit.models import Decision, Holding
 from keys.models import KeyShare, PartyIdentity
 from reshare.models import ProofChallenge, ShareReport
 from vertex.postgres.rows import attach, execute_later, fetch, insert_if_new, new, select, update, update_later
+
+M = TypeVar("M", ShareReport, ProofChallenge)
 
 
 def reports_about(gids: Collection[bytes]) -> list[ShareReport]:
@@ -23,8 +25,14 @@ def report_of(gid: bytes, party: bytes) -> ShareReport:
 
 def lock_report(gid: bytes, party: bytes) -> ShareReport:
     """Lock and return the report about one share. Create it if it is missing."""
-    while not (found := select(ShareReport, "gid = %s AND party = %s FOR UPDATE", [gid, party])):
-        insert_if_new(new(ShareReport, gid=gid, party=party))
+    return _select_or_insert(new(ShareReport, gid=gid, party=party), "gid = %s AND party = %s FOR UPDATE", [gid, party])
+
+
+def _select_or_insert(row: M, condition: str, parameters: Sequence[Any]) -> M:
+    """Return the stored row that meets a condition, or else insert this one and return it."""
+    while not (found := select(type(row), condition, parameters)):
+        if insert_if_new(row):
+            return row
     return found[0]
 
 
@@ -40,10 +48,8 @@ def challenges_about(key_id: UUID, subject: bytes) -> list[ProofChallenge]:
 
 def challenge_of(key_id: UUID, subject: bytes, party: bytes) -> ProofChallenge:
     """Return the row for one party's challenges. Create it if it is missing."""
-    condition = "subject = %s AND identity_id = %s AND party = %s"
-    while not (found := select(ProofChallenge, condition, [subject, key_id, party])):
-        insert_if_new(new(ProofChallenge, identity_id=key_id, subject=subject, party=party))
-    return found[0]
+    row = new(ProofChallenge, identity_id=key_id, subject=subject, party=party)
+    return _select_or_insert(row, "subject = %s AND identity_id = %s AND party = %s", [subject, key_id, party])
 
 
 def replace_challenge(row: ProofChallenge, serial: int, message: bytes) -> bool:

@@ -64,21 +64,21 @@ def forget_asked(gid: bytes) -> None:
             queries.save_later(report, ["asked_since"])  # one lock at a time
 
 
-def receive_answer(topic: Topic, report: Report, encoded: bytes, newest: ProofChallenge | None) -> bool:
-    """Store a holder's report about a topic, and return whether it was news.
+def receive_answer(topic: Topic, report: Report, encoded: bytes, newest: ProofChallenge | None) -> set[str]:
+    """Store a holder's report about a topic, and return the fields that it has changed.
 
     Only the first answer to this party's `newest` challenge is a proof, so that no replay can revive an expired one.
     """
     # This party's own report about an old share counts too. If it has restored the share since, it then withdraws it.
     if report.party not in topic.holders or (report.party == topic.me and not topic.is_old):
-        return False
+        return set()
     if report.party == topic.me or newest is None or newest.message != report.challenge:
         return store(report, encoded)
     if not isinstance(challenge := messages.parse(report.challenge), Challenge):
         return store(report, encoded)
     has_no_share = report.state == ShareState.MISSING or (topic.is_old and report.state == ShareState.ERASED)
     if not (has_no_share or _has_valid_proof(report, topic)):
-        return False
+        return set()
     return store(report, encoded, asked=Asked(_EPOCH + challenge.asked_at * _MICROSECOND, newest.occasions))
 
 
@@ -101,8 +101,8 @@ def _public_share(row: Reshare, party: bytes, *, is_old: bool) -> bytes | None:
 
 @transaction.atomic(savepoint=False)
 @audit.recorded_last()
-def store(report: Report, encoded: bytes | None, *, asked: Asked | None = None, is_own: bool = False) -> bool:
-    """Store a holder's report unless a later one is known. Return whether anything changed.
+def store(report: Report, encoded: bytes | None, *, asked: Asked | None = None, is_own: bool = False) -> set[str]:
+    """Store a holder's report unless a later one is known. Return the fields that have changed.
 
     The caller must have verified the signature, and that the party holds a share of the generation. `asked` is this
     vertex's challenge that the report answers. An answer that vouches for a share must have a verified proof.
@@ -122,11 +122,11 @@ def store(report: Report, encoded: bytes | None, *, asked: Asked | None = None, 
             known.proved_at, known.is_expired = asked.at, False
             known.occasions = sorted({*known.occasions, *asked.occasions})
         known.asked_since = None
-    if changed := [name for name, value in vars(known).items() if value != before[name]]:
+    if changed := {name for name, value in vars(known).items() if value != before[name]}:
         queries.save_later(known, changed)
     if not is_own and (known.serial != before["serial"] or asked is not None):
         record_response(report.gid, report.party)
-    return bool(changed)
+    return changed
 
 
 def _is_first_answer(known: ShareReport, asked: Asked) -> bool:

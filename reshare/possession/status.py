@@ -15,6 +15,7 @@ has expired, and `expiry` keeps it expired.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from copy import copy
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
@@ -211,8 +212,9 @@ def _as_checked(report: ShareReport, status: HolderStatus, quorum: Quorum, now: 
         return ShareReport(proved_at=now, occasions=sorted(quorum.occasions), state=state, is_unpaired=is_unpaired)
     if status == HolderStatus.LOST:
         return ShareReport(missing_at=report.missing_at if report.is_missing else now, state=ShareState.MISSING)
-    report.asked_since = report.asked_since or now
-    return report
+    asked = copy(report)
+    asked.asked_since = report.asked_since or now
+    return asked
 
 
 def _shows_erasure(receipt: Receipt) -> bool:

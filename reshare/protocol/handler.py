@@ -285,9 +285,11 @@ class ReshareHandler(ReplayedHandler):
         row = _known_row(session)
         return [*messages_for(row), *inheritance_of(row), *hellos_for_room(row), *session.outgoing]
 
-    def receive_report(self, session: ProtocolSession, message: bytes) -> bool:
-        parsed = messages.parse(message)
-        return isinstance(parsed, messages.Report) and inbox.receive(topics_of(_read_row(session)), message, parsed)
+    def receive_report(self, session: ProtocolSession, message: bytes) -> bool | None:
+        if not isinstance(report := messages.parse(message), messages.Report):
+            return None
+        topics = [topic for topic in topics_of(_read_row(session)) if topic.gid == report.gid]
+        return inbox.receive(topics, message, report) if topics else None  # its description may be in the same answer
 
     def receive_ledger_message(self, session: ProtocolSession, message: bytes) -> bool:
         if (parsed := messages.parse(message)) is not None:

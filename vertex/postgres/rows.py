@@ -127,8 +127,11 @@ def insert_if_new(row: Model) -> bool:
     If another transaction is inserting such a row, wait until that transaction has ended.
     """
     statement, values = _insertion(row, {})
-    row._state.adding, row._state.db = not execute(f"{statement} ON CONFLICT DO NOTHING", values), DEFAULT_DB_ALIAS
-    return not row._state.adding
+    inserted = fetch(f'{statement} ON CONFLICT DO NOTHING RETURNING "{row._meta.pk.attname}"', values)
+    if inserted:
+        [(row.pk,)] = inserted
+    row._state.adding, row._state.db = not inserted, DEFAULT_DB_ALIAS
+    return bool(inserted)
 
 
 def update(model: type[Model], condition: str, parameters: Sequence[Any], fields: dict[str, Any]) -> int:

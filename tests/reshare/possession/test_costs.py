@@ -6,6 +6,7 @@ from keys.sessions import receipt_exchange, services, worker
 from keys.sessions.lease import claim
 from relay.client import RelayUnavailable
 from reshare.engine import executor
+from reshare.models import ShareReport
 from reshare.possession import messages
 from tests.decided import confirm
 from tests.reshare.ledger.checkpoints import pending_reshare
@@ -41,6 +42,18 @@ def snapshots_of_one_turn(sites, rows, name, monkeypatch):
 @pytest.mark.parametrize("name", ["a", "d"], ids=["a held confirmation", "a new challenge"])
 def test_turn_without_a_step_takes_one_snapshot(sites, rows, monkeypatch, name):
     assert snapshots_of_one_turn(sites, rows, name, monkeypatch) == 1
+
+
+def test_answer_to_another_partys_challenge_causes_no_further_snapshot(sites, rows):
+    confirm(row_at(sites, rows, "a"))
+    assert worker.run_next_session("protocol")
+    joiner = row_at(sites, rows, "d")
+    party = joiner.identity.public
+    services.wake(joiner.session)
+    assert worker.run_next_session("protocol")
+    services.wake(row_at(sites, rows, "b").session)
+    assert not receipt_exchange.exchange_receipts(*claim(["reshare"]), wait=0).has_reports
+    assert ShareReport.objects.get(party=party).reported_at is not None
 
 
 def test_order_takes_effect_while_the_relay_is_down(sites, rows):

@@ -97,7 +97,10 @@ def notice(earlier: Side, now: Side) -> Iterator[Figure]:
 
 
 def reshare(earlier: Side, now: Side) -> Iterator[Figure]:
-    """Yield the cost of an ECDSA reshare from `existing-party` to `clean`, and with its follow-up tasks."""
+    """Yield the cost of an ECDSA reshare from `existing-party` to `clean`.
+
+    A second figure adds what comes before and after that: `create`, the operators' approvals, and follow-up tasks.
+    """
     sides, loads = (earlier, now), _idle_loads(earlier, now)
     keys = [[_new_key(side, "ecdsa") for side in sides] for _ in range(RESHARES + 1)]
     time.sleep(FOLLOW_UP)
@@ -105,8 +108,9 @@ def reshare(earlier: Side, now: Side) -> Iterator[Figure]:
     for number, pair in enumerate(keys):
         with _counted(earlier, loads[earlier], whole[earlier], follow_up=0), _counted(now, loads[now], whole[now]):
             for side, holders in list(zip(sides, pair, strict=True))[:: 1 if number % 2 else -1]:
+                prepared = side.prepare(holders, "ecdsa")
                 with _counted(side, loads[side], direct[side], follow_up=0):
-                    side.deal(holders, "ecdsa")
+                    side.deal(holders, "ecdsa", prepared)
                     side.complete(holders)
     for name, costs in ("reshare", direct), ("reshare with follow-up", whole):
         before, after = (costs[side][1:] for side in sides)  # the first one warms the processes up

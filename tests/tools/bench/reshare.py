@@ -85,7 +85,7 @@ def new_key(bench: Bench, databases: list[psycopg.Connection]) -> list[Party]:
 
 def replace_party(bench: Bench, databases: list[psycopg.Connection], old: list[Party]) -> None:
     """Move a key from the third vertex to the fourth, and wait until no vertex has work left."""
-    _, new = bench.reshare(old, threshold=2)
+    _, new = bench.reshare(old, bench.prepare_reshare(old, threshold=2))
     wait_for_shares(queries.may_confirm, databases, [party.key_id for party in old])
     for party in old[:2]:  # the third holder follows by itself, and would then refuse a confirmation
         confirm(party, reshare_of(party))

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 from statistics import median
-from typing import Any
+from typing import Any, NamedTuple
 
 from cluster.caller import Party, Refused, User, all_at_once, new_room
 from cluster.cluster import Cluster
@@ -44,7 +44,7 @@ def measure(cluster: Cluster, *, runs: int, warm_ups: int) -> Iterator[Figure]:
         resharing: list[float] = []
         pauses: list[float] = []
         for key in keys:
-            seconds, new = bench.reshare(key)
+            seconds, new = bench.reshare(key, bench.prepare_reshare(key))
             resharing.append(seconds)
             pauses.append(bench.pause(key, new))
         yield of_times("reshare rest p50 2-of-3 to 3-of-5", resharing[warm_ups:])
@@ -53,6 +53,17 @@ def measure(cluster: Cluster, *, runs: int, warm_ups: int) -> Iterator[Figure]:
             yield Figure(f"{name} in lone signatures", median(each[warm_ups:]) / median(times[warm_ups:]), "", bar)
         say(f"over REST: {READERS * READS} times GET /keys, {LISTED} keys each")
         yield bench.keys()
+
+
+class NewQuorum(NamedTuple):
+    """The parties that stay in a reshare, followed by those that join."""
+
+    parties: list[Party]
+    threshold: int
+
+    @property
+    def fields(self) -> dict[str, Any]:
+        return {"keygen_ids": _ids(self.parties), "new_threshold": self.threshold}
 
 
 class Bench:
@@ -99,22 +110,25 @@ class Bench:
             raise RuntimeError("a request of the batch failed, or the signers returned different signatures")
         return seconds
 
-    def reshare(self, old: list[Party], threshold: int = 3) -> tuple[float, list[Party]]:
-        """Reshare a key of the first three vertices: two stay, one leaves, all others join.
+    def prepare_reshare(self, old: list[Party], threshold: int = 3) -> NewQuorum:
+        """Create the joiners' key ids, and let operators approve the new quorum of a key of the first three vertices.
 
-        The time excludes the operators' approvals. The new shares can't sign yet.
+        Two of these stay, one leaves, and all others join.
         """
-        staying, leaving, joining = old[:2], old[2:], [user.create(self._scheme) for user in self._users[3:]]
-        new = [*staying, *joining]
-        roles = {"existing-party": staying, "new-party": joining, "departing-party": leaving}
-        quorum = {"keygen_ids": _ids(new), "new_threshold": threshold}
-        self._together([partial(_approve, party, quorum) for party in old])
-        body = quorum | new_room(len(old) + len(joining))
+        new = NewQuorum([*old[:2], *(user.create(self._scheme) for user in self._users[3:])], threshold)
+        self._together([partial(_approve, party, new.fields) for party in old])
+        return new
+
+    def reshare(self, old: list[Party], new: NewQuorum) -> tuple[float, list[Party]]:
+        """Reshare a key. The new shares can't sign yet."""
+        roles = {"existing-party": old[:2], "new-party": new.parties[2:], "departing-party": old[2:]}
+        body = new.fields | new_room(len(new.parties) + 1)
         seconds, answers = self._together(
             [party.calls(f"/{self._scheme}/reshare/{role}", body) for role, some in roles.items() for party in some]
         )
         answers.pop()  # drop the answer of the leaving party, which has no new share
-        return seconds, [replace(party, key_id=answer["key_id"]) for party, answer in zip(new, answers, strict=True)]
+        pairs = zip(new.parties, answers, strict=True)
+        return seconds, [replace(party, key_id=answer["key_id"]) for party, answer in pairs]
 
     def pause(self, old: list[Party], new: list[Party]) -> float:
         """Confirm a reshare, and return the seconds in which neither the old nor the new quorum could sign.

@@ -15,7 +15,7 @@ from cluster.peers import introduce
 from tests.tools.bench import queries
 from tests.tools.bench.processes import descendants
 from tests.tools.bench.reshare import wait_for_shares
-from tests.tools.bench.rest import Bench, confirm
+from tests.tools.bench.rest import Bench, NewQuorum, confirm
 
 PARTIES = 4
 
@@ -54,10 +54,14 @@ class Side:
     def bench(self, scheme: str = "ed25519") -> Bench:
         return Bench(self.users, self.pool, scheme)
 
-    def deal(self, holders: list[Party], scheme: str = "ed25519") -> None:
-        """Replace the third holder by the fourth vertex, and wait until the holders can vote."""
+    def prepare(self, holders: list[Party], scheme: str = "ed25519") -> NewQuorum:
+        """Return the approved quorum in which the fourth vertex replaces the third holder."""
         self._wait_until_active(holders)
-        self.bench(scheme).reshare(holders, threshold=2)
+        return self.bench(scheme).prepare_reshare(holders, threshold=2)
+
+    def deal(self, holders: list[Party], scheme: str = "ed25519", prepared: NewQuorum | None = None) -> None:
+        """Replace the third holder by the fourth vertex, and wait until the holders can vote."""
+        self.bench(scheme).reshare(holders, prepared or self.prepare(holders, scheme))
         wait_for_shares(queries.has_open_reshare, self.databases, [party.key_id for party in holders])
 
     def abort(self, holders: Sequence[Party]) -> None:
