@@ -77,7 +77,8 @@ def declare_copy(
 
 def declare_file(identity: PartyIdentity, generation: Generation, state: FileState, *, count: int = 1) -> bytes:
     """Declare the state of this party's automatic backup, and return the encoded declaration. Needs a transaction."""
-    last, now = _last_locked(identity, generation.gid, AUTOMATIC), int(clock.now().timestamp())
+    last, time = _last_locked(identity, generation.gid, AUTOMATIC), clock.now()
+    now = int(time.timestamp())
     is_continued = last is not None and (last.destroyed_at is None or state.is_gone)
     declared = Declaration(
         party=bytes(identity.public),
@@ -86,7 +87,7 @@ def declare_file(identity: PartyIdentity, generation: Generation, state: FileSta
         count=count,
         since=last.since if last and is_continued else now,
         destroyed_at=((last and last.destroyed_at) or now) if state.is_gone else None,
-        serial=_serial_after(last),
+        serial=_serial_after(last, time),
         file=FileStatement(state, uncopied=state.is_gone and settings.VERTEX_BACKUP_DIRECTORY_UNCOPIED),
     )
     return _declare(identity, generation, countersigned(declared))
@@ -240,9 +241,9 @@ def _last_locked(identity: PartyIdentity, gid: bytes, kind: Kind) -> Declaration
     return None if record is None else declarations.parse(record.declaration)
 
 
-def _serial_after(last: Declaration | None) -> int:
+def _serial_after(last: Declaration | None, now: datetime | None = None) -> int:
     """Return a serial by the clock, so that it also exceeds those that were lost with a keystore."""
-    return max(int(clock.now().timestamp() * 1_000), last.serial + 1 if last else 1)
+    return max(int((now or clock.now()).timestamp() * 1_000), last.serial + 1 if last else 1)
 
 
 def _declare(identity: PartyIdentity, generation: Generation, declared: Declaration) -> bytes:

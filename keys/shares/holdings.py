@@ -98,8 +98,8 @@ def store_declaration(generation: Generation, encoded: bytes, declared: Declarat
             return False
     if not queries.upsert_declared(generation, row, is_own=is_own, pause=_first_pause(row)):
         return False
-    if source is Source.RECEIVED and row.file_state in (FileState.READABLE, FileState.UNWRITTEN):
-        request_backups(generation.key_id)  # it may be the evidence for which an old file waits
+    if source is Source.RECEIVED and _may_release_file(generation, row):
+        request_backups(generation.key_id)
     subject = generation.origin.hex()
     data = {"party": row.keygen_id, "what": row.kind, "count": row.count, "declaration": encoded.hex()}
     # Every refresh declares many files, and their holders' names need no second query.
@@ -157,6 +157,13 @@ def request_declarations() -> None:
     """Have a worker sign the declarations that are due. The sweep repeats this for a lost task."""
     if to_declare().exists():
         enqueue(DECLARE_TASK)
+
+
+def _may_release_file(generation: Generation, row: Holding) -> bool:
+    """Return whether another party's declaration may be the evidence for which an old file of this vertex waits."""
+    if row.file_state == FileState.READABLE and settings.VERTEX_BACKUP_DIRECTORY:
+        return queries.has_own_file(generation.key_id, besides=generation.gid)
+    return row.file_state == FileState.UNWRITTEN
 
 
 def _first_pause(row: Holding) -> timedelta | None:

@@ -222,6 +222,15 @@ def has_serial(key_id: UUID, gid: bytes, party: bytes, kind: str, serial: int) -
     return bool(execute(query, [key_id, gid, party, kind, serial]))
 
 
+def has_own_file(key_id: UUID, *, besides: bytes) -> bool:
+    """Return whether a party of this vertex has an automatic backup of another generation than `besides`."""
+    query = """
+        SELECT FROM audit_holding JOIN keys_partyidentity AS own ON (own.id, own.public) = (key_id, party)
+         WHERE key_id = %s AND kind = 'automatic' AND ended_at IS NULL AND gid <> %s LIMIT 1
+    """
+    return bool(fetch(query, [key_id, besides]))
+
+
 def has_kits(public_keys: list[bytes]) -> bool:
     """Return whether one of these public keys has a recovery kit."""
     return bool(fetch("SELECT FROM audit_kit WHERE public_key = ANY(%s::bytea[]) LIMIT 1", [public_keys]))
