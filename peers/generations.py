@@ -12,11 +12,11 @@ from keys.models import KeyShare, ProtocolSession
 from keys.policies.call_decisions import CALLS, is_futile
 from keys.shares.generations import present_share
 from keys.signing.handler import RELEASED
-from peers.models import SigningRequest
 from peers.plans.steps import step
 from peers.signing import activation, requests
 from peers.signing.holders import Holders
 from peers.signing.planning import VARIANT, plan_share
+from peers.signing.queries import shares_with_requests
 from peers.signing.replies import end_room
 from vertex.celery import enqueue_on_commit
 
@@ -31,7 +31,7 @@ def generation_changed_task(key_id: str) -> None:
     """Continue or end the requests and decisions about a key."""
     share = present_share(UUID(key_id))
     with requests.changing(share.id):  # wait for a call that has read the earlier state
-        waiting = set(SigningRequest.objects.filter(share__identity=UUID(key_id)).values_list("share", flat=True))
+        waiting = shares_with_requests(UUID(key_id))
     for share_id in waiting:
         plan_share(share_id)
     if waiting:

@@ -28,6 +28,7 @@ from reshare.history.timeline import timeline_of
 from reshare.models import Reshare
 from reshare.orders import decisions
 from reshare.possession.old_quorum import loss_data
+from reshare.possession.reading import one_reading
 from reshare.possession.selectors import held_step, holder_data, open_holders, open_old_quorum, vote_deadline
 from reshare.quorum_risks import QuorumRisk
 from reshare.rule.types import VOTES, Kind
@@ -171,6 +172,7 @@ def _situation(situation: Situation, names: Mapping[str, str]) -> dict[str, Any]
     }
 
 
+@one_reading()
 def reshare_detail(
     row: Reshare,
     account: ReshareAccount | None = None,

@@ -36,7 +36,6 @@ from keys.views.base import (
 )
 from keys.views.decisions import check_exports_destroyed, decision_answer
 from reshare import selectors
-from reshare.models import Reshare
 from reshare.orders import attempt_orders
 from reshare.orders.decisions import Override, Waive
 from reshare.serializers.progress import (
@@ -50,6 +49,7 @@ from reshare.serializers.progress import (
 from reshare.serializers.start import JoiningSerializer, ReshareApprovalSerializer, ReshareSerializer
 from reshare.services import delete_share
 from reshare.services.approve_reshare import approve_reshare
+from reshare.services.queries import attempts_of_operation
 from reshare.services.receive_receipts import bundle_of, receive
 from reshare.services.start_reshare import Role, start_reshare
 from vertex.errors import ApiError
@@ -80,7 +80,7 @@ def with_reshare_link(response: CallResponse) -> Response:
     if response.operation_id is None or response.status_code == HTTPStatus.SERVICE_UNAVAILABLE:
         return response
     with suppress(DatabaseError):  # the outcome matters more to the caller than the link
-        for reshare_id in Reshare.objects.filter(session__operation=response.operation_id).values_list("id", flat=True):
+        for reshare_id in attempts_of_operation(response.operation_id):
             response["Link"] = f'</reshares/{reshare_id}>; rel="related"'
     return response
 

@@ -27,8 +27,8 @@ class BadReceipt(ValueError):
     """The error for a malformed receipt, or one without a valid signature of the party that it names."""
 
 
-class Receipt(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """A party's statement about a key generation or a reshare."""
+class Receipt(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True, dict=True):
+    """A party's statement about a key generation or a reshare. Its `__dict__` keeps the result of `signer_of`."""
 
     version: int
     kind: str

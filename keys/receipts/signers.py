@@ -33,6 +33,13 @@ def first_signers(signed: Iterable[Receipt]) -> dict[bytes, str]:
 
 def signer_of(receipt: Receipt) -> str | None:
     """Return the digits of the vertex that has signed a receipt. Return None if it has no valid signature of one."""
+    known: dict[str, str | None] = vars(receipt)  # each pass of the commit rule asks many times
+    if "signer" not in known:
+        known["signer"] = _verified_signer(receipt)
+    return known["signer"]
+
+
+def _verified_signer(receipt: Receipt) -> str | None:
     try:
         public, signature = msgspec.convert(receipt.body.get(FIELD), tuple[bytes, bytes])
         return _verified_digits(public, signature, _message(receipt))

@@ -42,9 +42,3 @@ def is_outsider(user: ApiUser, share: KeyShare | None, sessions: Collection[Prot
         session.share.user_id == user.id or (share is not None and handler_of(session).expects(session, share))
         for session in sessions
     )
-
-
-def sessions_in(room: str) -> list[ProtocolSession]:
-    """Return this vertex's unfinished sessions in a room, with their shares."""
-    sessions = ProtocolSession.objects.filter(room=room, finished_at=None)
-    return list(sessions.select_related("share").defer("sealed_seed", "share__sealed_share"))

@@ -244,6 +244,18 @@ def unfinished_protocols(share_id: UUID, *, besides: UUID | None) -> list[Protoc
     return select(ProtocolSession, condition, [share_id, besides])
 
 
+def sessions_in(room: str) -> list[ProtocolSession]:
+    """Return a room's sessions that have not ended, with their shares."""
+    query = """
+        SELECT {session:-sealed_seed}, {share:-sealed_share} FROM keys_protocolsession AS session
+          JOIN keys_keyshare AS share ON share.id = share_id WHERE room = %s AND finished_at IS NULL
+    """
+    found = fetch(query, [room], session=ProtocolSession, share=KeyShare)
+    for session, share in found:
+        attach(session, share=share)
+    return [session for session, _ in found]
+
+
 def messages_of(session_id: UUID) -> list[SessionMessage]:
     """Return the messages of a session, in the order in which they were stored."""
     return select(SessionMessage, "session_id = %s ORDER BY id", [session_id])

@@ -7,7 +7,8 @@ import structlog
 from keys.models import ApiUser, KeyShare
 from keys.selectors import share_of_user
 from keys.sessions import relays
-from keys.sessions.conflicts import is_outsider, sessions_in
+from keys.sessions.conflicts import is_outsider
+from keys.sessions.queries import sessions_in
 from keys.sessions.rooms import Room, group_of
 from relay.client import NOBODY, RelayRefused, RelayUnavailable
 from vertex.errors import ApiError

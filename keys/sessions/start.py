@@ -21,7 +21,7 @@ from keys.models.sessions import SessionParams
 from keys.safeguards.stopping import check_running
 from keys.selectors import share_of_user
 from keys.sessions import failover, queries
-from keys.sessions.conflicts import is_outsider, sessions_in
+from keys.sessions.conflicts import is_outsider
 from keys.sessions.faults import (
     KEY_NOT_LISTED,
     OTHER_ROOM_SIZE,
@@ -29,6 +29,7 @@ from keys.sessions.faults import (
     CallMismatch,
 )
 from keys.sessions.handler import is_replayed, makes_shares
+from keys.sessions.queries import sessions_in
 from keys.sessions.relays import name_of, resolve
 from keys.sessions.rooms import ROOM_REFUSALS, Room, RoomRefused, join, size_range
 from keys.sessions.services import dispatch_on_commit, process_join_answer, session_fail

@@ -307,3 +307,12 @@ def count_unfinished(name: str, *, most: int) -> int:
          WHERE {_OF_PEER} RETURNING unfinished
     """  # noqa: S608 - the condition is a constant
     return next((count for (count,) in fetch(query, [most, name])), 0)
+
+
+def shares_with_requests(key_id: UUID) -> set[UUID]:
+    """Return the shares of a key for which signing requests wait."""
+    query = """
+        SELECT share_id FROM peers_signingrequest JOIN keys_keyshare AS share ON share.id = share_id
+         WHERE identity_id = %s
+    """
+    return {share_id for (share_id,) in fetch(query, [key_id])}

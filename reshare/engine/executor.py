@@ -89,6 +89,7 @@ def _advance(keys: list[_KeyProgress]) -> None:
         for key in keys:
             with bound_request_id(key.request):
                 mark_holds(key.snapshot)
+                key.snapshot.read_new_holders()
                 for row in exchange_proofs(key.snapshot):
                     if row.rid != key.posted_by_caller:
                         wake_worker(row)

@@ -52,9 +52,7 @@ def _exchange_new(row: Reshare, snapshot: Snapshot) -> bool:
     is_open = row.may_complete and (rid not in facts.aborted or rid in facts.committed)
     due = due_among(stored.values(), topic, snapshot.now) if is_open else []
     has_news = is_open and _vouch_for_new(topic, snapshot, due)
-    # Since the snapshot, this pass may also have stored the result of a read-back, or the loss of its own share.
-    is_own_gone = row.new_share is not None and rid not in snapshot.view.new_keys
-    if has_changed or snapshot.checks.get(topic.gid) or is_own_gone or row.waivers:
+    if has_changed or row.waivers or snapshot.checks.get(topic.gid):  # the results of read-backs are stored by now
         records = records_of_new(row, has_losses=snapshot.has_losses)
         snapshot.holders[rid] = snapshot.new_holders(rid, records)
     if not is_open:

@@ -64,6 +64,7 @@ class Snapshot:
     # The following are by `rid`, and only for attempts in which the new holders' proofs matter now.
     holders: dict[bytes, list[ShareHolder]] = field(default_factory=dict)
     records: dict[bytes, Records] = field(default_factory=dict)  # from which `holders` were computed
+    unread: set[bytes] = field(default_factory=set)  # the attempts that only `read_new_holders` adds to both
     held: Mapping[bytes, Sequence[EnabledTransition]] = field(default_factory=dict)  # the moves that wait for proofs
     stored_holds: Mapping[bytes, tuple[str, bool]] = field(default_factory=dict)  # `Deletion.held` and `is_waiting`
     # The following are only set if somebody needs the old holders' proofs now, or one of their shares may be lost.
@@ -81,6 +82,13 @@ class Snapshot:
         """Return the status of an attempt's new holders."""
         quorum = self.quorum(rid, is_old=False)
         return holders_of(quorum, self.signed, records, self.now, self.checks.get(quorum.gid, {}))
+
+    def read_new_holders(self) -> None:
+        """Add the new holders on which no step depends. Alarms and the exchange of proofs need them."""
+        for rid in self.unread:
+            self.records[rid] = records_of_new(self.rows[rid], has_losses=self.has_losses)
+            self.holders[rid] = self.new_holders(rid, self.records[rid])
+        self.unread.clear()
 
     def read_old_quorums(self) -> None:
         """Set `old_quorums` from the database and from `checks`."""
@@ -220,7 +228,7 @@ def _with_old_holders(snapshot: Snapshot, found: list[queries.FoundAttempt], *, 
 def _with_new_holders(
     snapshot: Snapshot, found: list[queries.FoundAttempt], forward: Sequence[EnabledTransition]
 ) -> Snapshot:
-    """Add the new holders' statuses. If a `forward` move depends on them, read this vertex's shares back first."""
+    """Add the new holders' statuses if a `forward` move depends on them. Read this vertex's shares back first."""
     view, proving = snapshot.view, {move.attempt.rid for move in forward if move.attempt}
     for attempt in found:
         row, is_wanted, has_records = attempt.row, attempt.rid in proving, attempt.has_proofs or attempt.has_losses
@@ -229,14 +237,15 @@ def _with_new_holders(
             continue
         if row.new_gid is None or not (is_wanted or is_own_gone or has_records or row.wants_proofs):
             continue
+        if not is_wanted:
+            snapshot.unread.add(attempt.rid)
+            continue
         gid = bytes(row.new_gid)
         records = records_of_new(row, has_losses=attempt.has_losses) if has_records else Records()
-        if is_wanted and view.me.hex() in row.new_parties:
+        if view.me.hex() in row.new_parties:
             snapshot.checks[gid] = {view.me: ShareCheck(row.new_share, check_own(row.new_share))}
         holders = snapshot.new_holders(attempt.rid, records)
-        if is_wanted and _check_other_parties(
-            snapshot, gid, (each.party for each in holders if not each.evidence.passes)
-        ):
+        if _check_other_parties(snapshot, gid, (each.party for each in holders if not each.evidence.passes)):
             holders = snapshot.new_holders(attempt.rid, records)
         snapshot.holders[attempt.rid], snapshot.records[attempt.rid] = holders, records
     evidence = {rid: [each.evidence for each in known] for rid, known in snapshot.holders.items()}

@@ -1,23 +1,13 @@
 """The SQL by which reshares find their holdings, and that which automatic backups need in every refresh."""
 
 from collections.abc import Collection
+from typing import NamedTuple
 from uuid import UUID
 
 from audit.models import Holding
 from keys.models import BackupApproval, KeyShare, PartyIdentity
 from reshare.models import Reshare
 from vertex.postgres.rows import fetch, select
-
-
-def earlier_origins(row: Reshare) -> list[bytes]:
-    """Return the generations with holdings that stem from before an attempt."""
-    query = """
-        SELECT DISTINCT origin FROM audit_holding WHERE key_id = %s AND ended_at IS NULL AND is_old
-           AND (origin <> %s OR (kind = 'parked' AND gid IS DISTINCT FROM %s))
-           AND NOT EXISTS (SELECT FROM keys_keyshare WHERE identity_id = key_id AND keys_keyshare.gid = origin
-                                                       AND created_at > %s)
-    """
-    return [origin for (origin,) in fetch(query, [row.identity_id, row.gid, row.new_gid, row.created_at])]
 
 
 def unaccounted_generations() -> list[tuple[UUID, bytes]]:
@@ -47,13 +37,32 @@ def unaccounted_generations() -> list[tuple[UUID, bytes]]:
     return fetch(query, [b"\xa7exports\x00", b"\xa9key_found\xc2"])
 
 
-def declarations_for_room(row: Reshare) -> list[tuple[bytes, bool]]:
-    """Return the declarations about an attempt's generation, each with whether it ends a share of another attempt."""
+class RoomEntries(NamedTuple):
+    """The parts of a party's ledger that belong into an attempt's room."""
+
+    declarations: list[bytes]  # about the attempt's generation, except the following
+    destructions: list[bytes]  # of the new shares of other attempts
+    earlier_origins: list[bytes]  # the generations with holdings that stem from before the attempt
+
+
+def entries_for_room(row: Reshare) -> RoomEntries:
+    """Return what an attempt's room must have. Each exchange of receipts asks, so this takes one statement."""
     query = """
-        SELECT declaration, kind = 'parked' AND ended_at IS NOT NULL AND gid IS DISTINCT FROM %s FROM audit_holding
-         WHERE origin = %s AND key_id = %s AND declaration IS NOT NULL ORDER BY 1
+        SELECT CASE WHEN kind = 'parked' AND ended_at IS NOT NULL AND gid IS DISTINCT FROM %s THEN 'destructions'
+                    ELSE 'declarations' END, declaration
+          FROM audit_holding WHERE origin = %s AND key_id = %s AND declaration IS NOT NULL
+         UNION
+        SELECT 'earlier_origins', origin FROM audit_holding WHERE key_id = %s AND ended_at IS NULL AND is_old
+           AND (origin <> %s OR (kind = 'parked' AND gid IS DISTINCT FROM %s))
+           AND NOT EXISTS (SELECT FROM keys_keyshare WHERE identity_id = key_id AND keys_keyshare.gid = origin
+                                                       AND created_at > %s)
+         ORDER BY 2
     """
-    return fetch(query, [row.new_gid, row.gid, row.identity_id])
+    given = [row.new_gid, row.gid, row.identity_id, row.identity_id, row.gid, row.new_gid, row.created_at]
+    found = RoomEntries([], [], [])
+    for field, value in fetch(query, given):
+        getattr(found, field).append(value)
+    return found
 
 
 def keys_that_know(gid: bytes) -> set[UUID]:

@@ -15,22 +15,24 @@ _MAX_BYTES = 900_000  # of one message
 
 
 def messages_for(row: Reshare) -> list[bytes]:
+    """Return the ledger's messages for an attempt's room."""
+    found = queries.entries_for_room(row)
+    has_joiners = row.old_share_id is not None and not set(row.new_parties) <= set(row.old_parties)
+    return [*_declarations(row, found), *_inheritance(row, found.earlier_origins if has_joiners else [])]
+
+
+def _declarations(row: Reshare, found: queries.RoomEntries) -> list[bytes]:
     """Return the declarations about an attempt's old and parked shares, each as a message.
 
     The destructions of other attempts' shares travel together, so that their number costs the receiver no queries.
     """
-    declared = queries.declarations_for_room(row)
-    groups = [[encoded] for encoded, is_earlier in declared if not is_earlier]
-    earlier = [encoded for encoded, is_earlier in declared if is_earlier]
+    groups, earlier = [[encoded] for encoded in found.declarations], found.destructions
     groups += [earlier[start : start + MAX_RECEIPTS] for start in range(0, len(earlier), MAX_RECEIPTS)]
     return [msgspec.msgpack.encode(LedgerEntry(bytes(row.gid or b""), declarations=group)) for group in groups]
 
 
-def inheritance_of(row: Reshare) -> list[bytes]:
+def _inheritance(row: Reshare, origins: list[bytes]) -> list[bytes]:
     """Return the entries about earlier generations with holdings, which the parties that join must know."""
-    if row.old_share_id is None or set(row.new_parties) <= set(row.old_parties):
-        return []
-    origins = queries.earlier_origins(row)
     messages = (
         msgspec.msgpack.encode(entry) for gid in origins for entry in GenerationEvidence(row.identity_id, gid).entries()
     )

@@ -30,6 +30,7 @@ from reshare.orders.attempt_orders import add_order
 from reshare.orders.wake import wake_worker
 from reshare.possession.old_quorum import OldQuorum, old_quorum_now
 from reshare.possession.outages import WAIVE
+from reshare.possession.reading import read_once
 from reshare.possession.status import holders_now, shares_left
 from reshare.rule import facts
 from reshare.rule.types import VOTES, Kind, OrderKind
@@ -242,6 +243,7 @@ class Override(MoveWideKind):
         return row.override is not None and old_quorum_now(row).is_overridden
 
 
+@read_once
 def _may_vote(row: Reshare) -> bool:
     if row.old_share is None or row.state not in (State.RUNNING, State.VOTING):
         return False
@@ -312,6 +314,7 @@ def statement_of(name: str, row: Reshare) -> dict[str, Any]:
     }
 
 
+@read_once
 def equivocating_parties(row: Reshare) -> list[str]:
     """Return the keygen ids of parties that signed contradicting receipts, in any attempt to replace these shares."""
     return sorted({party for pairs in queries.conflicts_about(row) for party, *_ in pairs})

@@ -18,6 +18,7 @@ from reshare.models import Reshare
 from reshare.possession import queries
 from reshare.possession.outages import outages_of
 from reshare.possession.quorums import Quorum
+from reshare.possession.reading import read_once
 from reshare.possession.status import Loss, Records, ShareCheck, ShareHolder, holders_of, is_recent
 from reshare.rule.types import HolderStatus
 
@@ -148,6 +149,7 @@ def unknown_old_quorum(row: Reshare) -> OldQuorum:
     return OldQuorum(Quorum(row, is_old=True, occasions=frozenset()), [], row.created_at)
 
 
+@read_once
 def old_quorum_now(row: Reshare) -> OldQuorum:
     """Return the old quorum of an attempt from the database alone, so that `web` can call this."""
     return unknown_old_quorum(row) if row.gid is None else old_quorums_now([row])[0]

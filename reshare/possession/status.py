@@ -35,6 +35,7 @@ from reshare.possession import queries
 from reshare.possession.messages import ShareState
 from reshare.possession.outages import current_outages
 from reshare.possession.quorums import Quorum
+from reshare.possession.reading import read_once
 from reshare.rule.types import Holder, HolderStatus
 from vertex.postgres.rows import new
 
@@ -160,6 +161,7 @@ def records_of_new(row: Reshare, *, has_losses: bool = True) -> Records:
     return Records(queries.reports_about([gid]), [holding for holding in holdings if holding.gid == gid])
 
 
+@read_once
 def holders_now(row: Reshare) -> list[ShareHolder]:
     """Return the status of each new holder from the database alone, so that `web` can call this."""
     if row.new_gid is None:

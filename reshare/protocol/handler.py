@@ -39,7 +39,7 @@ from reshare.engine.status import awaits_decision, missing_receipts
 from reshare.erasure_progress import erasures_of
 from reshare.evidence import other_attempts, preimages
 from reshare.evidence.counting import attempt_of
-from reshare.ledger.rooms import inheritance_of, messages_for, receive_message
+from reshare.ledger.rooms import messages_for, receive_message
 from reshare.models import Reshare
 from reshare.orders.moves import approved_key, check_still_approved
 from reshare.params import reshare_params
@@ -283,7 +283,7 @@ class ReshareHandler(ReplayedHandler):
 
     def ledger_messages(self, session: ProtocolSession) -> list[bytes]:
         row = _known_row(session)
-        return [*messages_for(row), *inheritance_of(row), *hellos_for_room(row), *session.outgoing]
+        return [*messages_for(row), *hellos_for_room(row), *session.outgoing]
 
     def receive_report(self, session: ProtocolSession, message: bytes) -> bool | None:
         if not isinstance(report := messages.parse(message), messages.Report):

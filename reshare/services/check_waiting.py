@@ -69,6 +69,8 @@ def _check_all() -> None:
 
 def _check(rows: Sequence[Reshare]) -> None:
     snapshots = take_snapshots([(bytes(row.identity.public), bytes(row.gid or b"")) for row in rows])
+    for snapshot in snapshots:
+        snapshot.read_new_holders()
     proving, now = _with_running_proofs(snapshots), snapshots[0].now
     unchanged = {
         row: snapshot

@@ -14,6 +14,15 @@ def insert_attempt_later(row: Reshare) -> None:
     insert(row)
 
 
+def attempts_of_operation(operation_id: UUID) -> list[UUID]:
+    """Return the id of the attempt that a call has started, if there is one."""
+    query = """
+        SELECT attempt.id FROM reshare_reshare AS attempt
+          JOIN keys_protocolsession AS session ON session.id = session_id WHERE operation_id = %s
+    """
+    return [attempt_id for (attempt_id,) in fetch(query, [operation_id])]
+
+
 def keys_with_last_attempt(
     move_id: UUID,
 ) -> list[tuple[MovedKey, str | None, str | None, dict[str, str] | None, list[str], bool]]:

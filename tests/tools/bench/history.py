@@ -18,7 +18,7 @@ from tests.tools.bench.sides import PARTIES, Side, Usage
 
 ABORTS, EARLIER_ABORTS = 20, 4  # an earlier commit may not survive more
 WAITING, DUE = 50, 6  # keys
-RESHARES = 5
+RESHARES = 8
 WINDOW = 60.0  # seconds in which a load is measured
 FOLLOW_UP = 16.0  # seconds after a reshare's end in which its follow-up tasks and letters count too
 CHECKED_WITHIN = 70.0  # seconds between two checks of the waiting reshares, at most
