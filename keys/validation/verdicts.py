@@ -13,28 +13,30 @@ from keys.validation.unknown_fields import MAX_UNKNOWN
 _YES = "true 1 yes approve approved approval accept accepted agree agreed allow allowed confirm confirmed"
 _NO = "false 0 no reject rejected deny denied decline declined refuse refused abort aborted cancel veto"
 _VERDICTS = dict.fromkeys(_YES.split(), True) | dict.fromkeys(_NO.split(), False)
+_OF_A_REFUSAL = {"refuse": True, "refused": True}  # in the call that agrees to record a holder's refusal
 # Names whose value is the verdict.
 _NEUTRAL = dict.fromkeys(("decision", "vote", "verdict", "answer", "action", "status", "state", "outcome"), True)
-_NAMES = _NEUTRAL | {name: verdict for name, verdict in _VERDICTS.items() if name.isalpha()}
 
 
 def check_verdict(path: str, fields: Mapping[str, Any]) -> None:
     """Raise ValidationError if a field says no in a call that consents, or yes in one that rejects."""
     verb = path.rstrip("/").rpartition("/")[2]
-    consents = verb == "refused" or _VERDICTS.get(verb, True)  # that route agrees to record a holder's refusal
+    verdicts = _VERDICTS | _OF_A_REFUSAL if verb == "refused" else _VERDICTS
+    consents = verdicts.get(verb, True)
     for name, value in islice(fields.items(), 2 * MAX_UNKNOWN):
         inside = () if is_own_data(name) else islice(wrapped(name, value), MAX_UNKNOWN)
-        if any(_verdict(*field, consents=consents) is (not consents) for field in ((name, value), *inside)):
+        if any(_verdict(*field, verdicts, consents=consents) is (not consents) for field in ((name, value), *inside)):
             raise ValidationError(
                 {name: f"It contradicts `{verb}`. Only the endpoint sets the outcome, so call the right one."}
             )
 
 
-def _verdict(name: str, value: Any, *, consents: bool) -> bool | None:
+def _verdict(name: str, value: Any, verdicts: Mapping[str, bool], *, consents: bool) -> bool | None:
     word = letters(name).removeprefix("is")
-    if word not in _NAMES or not isinstance(value, str | int):
+    meaning = _NEUTRAL.get(word, verdicts.get(word)) if word.isalpha() else None
+    if meaning is None or not isinstance(value, str | int):
         return None
     if word.startswith("confirm") and not consents:  # it may confirm the rejection
         return None
-    said = _VERDICTS.get(letters(str(value)))
-    return None if said is None else said == _NAMES[word]
+    said = verdicts.get(letters(str(value)))
+    return None if said is None else said == meaning
