@@ -196,14 +196,18 @@ def _admit(declared: Declaration, row: Holding) -> bool:
     return False
 
 
+def is_from_future(declared: Declaration) -> bool:
+    """Return whether a declaration about an automatic backup is dated too far ahead to count as evidence."""
+    return declared.serial - int(clock.now().timestamp() * 1_000) >= _DESTRUCTION_AHEAD
+
+
 def _admit_file(generation: Generation, declared: Declaration, row: Holding) -> bool:
     """Return whether a received declaration about an automatic backup counts.
 
     If it lacks the signature of the party's vertex or is from the future, it can only list a file of which the ledger
     knew nothing. Ignoring it would make the party's erasure look like one without a backup.
     """
-    is_ahead = declared.serial - int(clock.now().timestamp() * 1_000) >= _DESTRUCTION_AHEAD
-    if is_ahead or (holder := vouching_holder(generation.key_id, declared)) is None:
+    if is_from_future(declared) or (holder := vouching_holder(generation.key_id, declared)) is None:
         row.serial, row.file_state, row.uncopied, row.dispute = 0, FileState.PENDING.value, False, ""
         return declared.destroyed_at is None
     row.holder = holder

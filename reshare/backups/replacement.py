@@ -21,6 +21,7 @@ from audit.models import Holding
 from keys import clock
 from keys.models import KeyShare
 from keys.shares.file_statements import vouching_holder
+from keys.shares.holdings import is_from_future
 from reshare.ledger import queries
 from reshare.models import Reshare
 
@@ -144,6 +145,6 @@ def proves_replacement(key_id: UUID, encoded: Iterable[bytes]) -> bool:
             declared = declarations.parse(each)
             is_new = declared.gid == bytes(departure.new_gid or b"") and declared.party.hex() in departure.new_parties
             is_vouched = declared.file is not None and _counts(declared.file.state, declared.serial, earliest)
-            if is_new and is_vouched and vouching_holder(key_id, declared) is not None:
+            if is_new and is_vouched and not is_from_future(declared) and vouching_holder(key_id, declared) is not None:
                 parties.add(declared.party)
     return len(parties) >= departure.new_threshold

@@ -21,6 +21,7 @@ class Signers:
         self._cards = cards
         self._making = {attempt.statement.gid_new: attempt for attempt in key.completed}
         self._attempts, self._vertices = key.attempts.values(), key.vertices()
+        self._declarations = key.declarations
 
     def expected(self, attempt: VerifiedAttempt, party: bytes) -> str | None:
         """Return the digits of the vertex that stored the party's old share, or else first signed in this attempt."""
@@ -62,7 +63,11 @@ class Signers:
         for attempt in (attempt for attempt in self._attempts if party in attempt.parties):
             known |= {self.expected(attempt, party), *self.vertices_of(attempt, party)} - {None}
         signer = file_signer(declared)
-        return signer not in known if known else signer is None
+        if known or signer is None:
+            return signer not in known
+        # The party has signed no receipt, so only the vertex that has declared the file can end it.
+        files = (other for other in self._declarations if other.file is not None and other.destroyed_at is None)
+        return any(file_signer(file) != signer for file in files if (file.party, file.gid) == (party, declared.gid))
 
     def _has_earlier_outcome(self, attempt: VerifiedAttempt, receipt: Receipt) -> bool:
         """Return whether the party has signed an outcome before. Its vertex may sign those but not its receipts."""

@@ -196,7 +196,8 @@ def test_old_read_back_counts_only_if_its_holder_repeats_it(backups, sites, full
     assert backups.files("a") == {"a": left}
 
 
-def test_leaver_takes_no_replayed_read_backs(backups, sites, monkeypatch):
+@pytest.mark.parametrize("days", [4, -1], ids=["too old", "from the future"])
+def test_leaver_takes_no_replayed_read_backs(backups, sites, monkeypatch, days):
     backups.enable("acd")
     sites.reshare("abd", confirming="ab")
     backups.announce()
@@ -205,7 +206,7 @@ def test_leaver_takes_no_replayed_read_backs(backups, sites, monkeypatch):
     signed = [bytes(row.declaration) for row in files]
     sites.become("c")
     assert proves_replacement(sites.key_ids["c"], signed)
-    days_pass(monkeypatch, 4)
+    days_pass(monkeypatch, days)
     assert not proves_replacement(sites.key_ids["c"], signed)
 
 

@@ -66,8 +66,8 @@ def test_reader_of_an_old_file_cannot_make_a_proof_say_that_it_is_deleted(backup
 def test_holder_with_a_fast_clock_does_not_look_as_if_it_had_no_backup(backups, sites, full, monkeypatch, settings):
     serial_after = copies._serial_after
 
-    def ten_minutes_ahead_at_b(last):
-        return max(serial_after(last), serial_after(None) + (600_000 if settings.VERTEX_NAME == "b" else 0))
+    def ten_minutes_ahead_at_b(last, now=None):
+        return max(serial_after(last, now), serial_after(None) + (600_000 if settings.VERTEX_NAME == "b" else 0))
 
     monkeypatch.setattr(copies, "_serial_after", ten_minutes_ahead_at_b)
     backups.enable("ab")
