@@ -78,7 +78,7 @@ SETTINGS = {
     "VERTEX_NAME": Setting(one_line, "vertex", binds=True),
     #: The database role that the vertex's processes use.
     "VERTEX_APP_ROLE": Setting(one_line, "vertex_app", empty=""),
-    #: The size of each process's database connection pool. 0 disables pooling.
+    #: The size of each process's database connection pool. 0 disables pooling. Automatic backups need at least 3.
     "VERTEX_DB_POOL": Setting(Whole(0, 10_000), 8),
     #: The minimum log level.
     "VERTEX_LOG_LEVEL": Setting(_LEVELS, "INFO"),

@@ -230,7 +230,7 @@ def _post_and_read(
 
     signers = {*session.params.get("parties", [])} - {party}
     wanted = (session.room_size or 0) - 1 - len(session.settled) if settled else session.awaited or len(signers)
-    until, cursor, read = time.monotonic() + wait, session.cursor, list[Message]()
+    until, cursor, read = time.monotonic() + (0.0 if settled and wanted <= 0 else wait), session.cursor, list[Message]()
     while True:
         left = max(0.0, until - time.monotonic())
         answer = exchange(session, outgoing, after=cursor, wait=left, want=max(1, wanted - count_new()))

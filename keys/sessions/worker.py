@@ -18,7 +18,7 @@ from keys.calls import operations
 from keys.erasures.queries import record_erasure
 from keys.models import Erasure, ProtocolSession
 from keys.safeguards.stopping import check_running
-from keys.sessions import queries, signature_queue, workload
+from keys.sessions import queries, relay_health, signature_queue, workload
 from keys.sessions.attendance import refusal_error
 from keys.sessions.failure_notices import FailureNotice
 from keys.sessions.handler import Handler, OneShotHandler, ReplayedHandler, handler_of, kinds_of
@@ -253,7 +253,8 @@ def _settle(session: ProtocolSession, handler: ReplayedHandler, lease: Lease) ->
     if session.data_key is not None:  # the protocol has just succeeded
         seed_destroy(session, lease)
         _exchange(session, handler, lease)
-    elif session.poll_at is None:  # most sessions are woken by a message, without which the key has nothing to do
+    elif session.poll_at is None and not relay_health.is_paused(session.relay, relay_health.Service.ROOMS):
+        # Most sessions are woken by a message, without which the key has nothing to do.
         session.parks_at_once = True
         with suppress(Parked):  # an operator's order must take effect without the relay too
             _exchange(session, handler, lease)

@@ -1,5 +1,6 @@
 """The SQL of challenges and reports. Each pass of the commit rule and each message in a room needs several of them."""
 
+import json
 from collections.abc import Collection, Sequence
 from typing import Any, TypeVar
 from uuid import UUID
@@ -7,7 +8,7 @@ from uuid import UUID
 from audit.models import Decision, Holding
 from keys.models import KeyShare, PartyIdentity
 from reshare.models import ProofChallenge, ShareReport
-from vertex.postgres.rows import attach, execute_later, fetch, insert_if_new, new, select, update, update_later
+from vertex.postgres.rows import attach, execute, execute_later, fetch, insert_if_new, new, select, update, update_later
 
 M = TypeVar("M", ShareReport, ProofChallenge)
 
@@ -56,6 +57,20 @@ def replace_challenge(row: ProofChallenge, serial: int, message: bytes) -> bool:
     """Store another party's challenge, and drop the answers to its last one. Return False unless it is newer."""
     fields: dict[str, Any] = {"message": message, "answer": None, "other_answers": {}, "carried_answers": {}}
     return bool(update(ProofChallenge, "id = %s AND serial < %s", [row.id, serial], fields | {"serial": serial}))
+
+
+def await_answers(row: ProofChallenge, serial: int, holders: dict[str, str]) -> None:
+    """Add holders to a challenge's `unanswered`, unless a later one is noted. Those that it has keep their times."""
+    statement = """
+        UPDATE reshare_proofchallenge SET noted_serial = %s, unanswered = %s::jsonb || unanswered
+         WHERE id = %s AND noted_serial < %s
+    """
+    execute(statement, [serial, json.dumps(holders), row.id, serial])
+
+
+def stop_awaiting(row: ProofChallenge, holder: str) -> None:
+    """Remove one holder from a challenge's `unanswered`. Another worker may be removing another one."""
+    execute("UPDATE reshare_proofchallenge SET unanswered = unanswered - %s::text WHERE id = %s", [holder, row.id])
 
 
 def store_answer(challenge: ProofChallenge) -> None:

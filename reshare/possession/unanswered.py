@@ -30,8 +30,9 @@ def note_challenge(topic: Topic, row: ProofChallenge, serial: int) -> None:
     if topic.is_old or not topic.has_room or serial <= row.noted_serial:
         return
     awaited = (party.hex() for party in topic.holders - {topic.me, bytes(row.party)})
-    row.noted_serial, row.unanswered = serial, dict.fromkeys(awaited, clock.now().isoformat()) | row.unanswered
-    queries.save_later(row, ["noted_serial", "unanswered"])
+    asked = dict.fromkeys(awaited, clock.now().isoformat())
+    queries.await_answers(row, serial, asked)
+    row.noted_serial, row.unanswered = serial, asked | row.unanswered
 
 
 def note_report(topic: Topic, report: Report, known: dict[bytes, ProofChallenge], *, is_news: bool) -> None:
@@ -49,8 +50,8 @@ def note_report(topic: Topic, report: Report, known: dict[bytes, ProofChallenge]
         if is_news or row.noted_serial == asked.serial:
             answered = answered | {asked.party: row}
     for row in answered.values():
-        if row.unanswered.pop(report.party.hex(), None) is not None:
-            queries.save_later(row, ["unanswered"])
+        if report.party.hex() in row.unanswered:
+            queries.stop_awaiting(row, report.party.hex())
 
 
 def overdue_answers(topic: Topic) -> Iterator[UnansweredChallenge]:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from keys.sessions import receipt_exchange, services, worker
+from keys.sessions import receipt_exchange, relay_health, services, worker
 from keys.sessions.lease import claim
 from relay.client import RelayUnavailable
 from reshare.engine import executor
@@ -63,16 +63,41 @@ def test_order_takes_effect_while_the_relay_is_down(sites, rows):
     assert deletion_at(sites, rows, "a").held == "confirmation"
 
 
-@pytest.mark.usefixtures("challenged")
-def test_challenge_ends_a_joiners_wait_for_receipts(sites, rows, monkeypatch):
-    waits, exchange = [], receipt_exchange.exchange
+def test_order_waits_for_no_relay_that_has_just_failed(sites, rows, monkeypatch):
+    confirm(row_at(sites, rows, "a"))
+    held = []
+    monkeypatch.setattr(relay_health, "is_paused", lambda *_: True)
+    monkeypatch.setattr(worker, "_exchange", lambda *_: held.append(deletion_at(sites, rows, "a").held))
+    assert worker.run_next_session("protocol")
+    assert held == ["confirmation"]
+
+
+@pytest.fixture
+def waits(monkeypatch):
+    """The seconds for which each request would have let the relay wait."""
+    asked, exchange = [], receipt_exchange.exchange
 
     def without_waiting(*arguments, wait, **options):
-        waits.append(wait)
+        asked.append(wait)
         return exchange(*arguments, wait=0, **options)
 
     monkeypatch.setattr(receipt_exchange, "exchange", without_waiting)
+    return asked
+
+
+@pytest.mark.usefixtures("challenged")
+def test_challenge_ends_a_joiners_wait_for_receipts(sites, rows, waits):
     services.wake(row_at(sites, rows, "d").session)
+    waits.clear()
     [entry] = receipt_exchange.exchange_receipts(*claim(["reshare"]), wait=60).entries
     assert isinstance(messages.parse(entry), messages.Challenge)
     assert len(waits) == 1
+
+
+def test_last_party_to_settle_waits_for_nobody(sites, rows, waits):
+    services.wake(row_at(sites, rows, "d").session)
+    session, lease = claim(["reshare"])
+    session.settled = session.reshare.old_parties
+    waits.clear()
+    receipt_exchange.exchange_receipts(session, lease, wait=60, settled=True)
+    assert waits == [0]
