@@ -25,13 +25,13 @@ def check_verdict(path: str, fields: Mapping[str, Any]) -> None:
     consents = verdicts.get(verb, True)
     for name, value in islice(fields.items(), 2 * MAX_UNKNOWN):
         inside = () if is_own_data(name) else islice(wrapped(name, value), MAX_UNKNOWN)
-        if any(_verdict(*field, verdicts, consents=consents) is (not consents) for field in ((name, value), *inside)):
+        if any(_verdict(verdicts, *field, consents=consents) is (not consents) for field in ((name, value), *inside)):
             raise ValidationError(
                 {name: f"It contradicts `{verb}`. Only the endpoint sets the outcome, so call the right one."}
             )
 
 
-def _verdict(name: str, value: Any, verdicts: Mapping[str, bool], *, consents: bool) -> bool | None:
+def _verdict(verdicts: Mapping[str, bool], name: str, value: Any, *, consents: bool) -> bool | None:
     word = letters(name).removeprefix("is")
     meaning = _NEUTRAL.get(word, verdicts.get(word)) if word.isalpha() else None
     if meaning is None or not isinstance(value, str | int):
