@@ -40,7 +40,7 @@ def held() -> dict[int, int]:
         pytest.param(partial(exclusively, *OTHER), OTHER_NUMBER, False, id="share with a negative number"),
         pytest.param(partial(those_free, [SHARE]), SHARE_NUMBER, False, id="share, if it is free"),
         pytest.param(reconcile_lock, 1_919_247_215, True, id="reconcile"),
-        pytest.param(passes._turn, 1_650_549_611, True, id="backups"),
+        pytest.param(passes._turn, 1_650_549_611, False, id="backups"),
         pytest.param(partial(database_lock, SEAL_LOCK), 1_936_023_916, False, id="seal"),
         pytest.param(partial(database_lock, audit_heads._LOCK), 1_751_474_532, False, id="head"),
         pytest.param(partial(database_lock, lost_periods._LOCK), 1_819_243_380, False, id="lost period"),
