@@ -4,8 +4,9 @@ from collections.abc import Iterable
 from datetime import datetime, timedelta
 
 from keys.models import KeyShare
+from reshare.evidence import queries
 from reshare.models import ProofChallenge
-from reshare.possession import queries, reports
+from reshare.possession import reports
 from reshare.possession.topics import Topic
 
 ANSWER_EVERY, ANSWER_BURST = timedelta(seconds=10), 5  # the limit on answers to one party

@@ -17,8 +17,9 @@ from keys.shares.storage import ShareUnusable
 from reshare.engine import pacing
 from reshare.engine.outside_room import tell_peers
 from reshare.engine.snapshot import Snapshot
+from reshare.evidence import queries
 from reshare.models import ProofChallenge
-from reshare.possession import messages, queries, reports
+from reshare.possession import messages, reports
 from reshare.possession.messages import Challenge
 from reshare.possession.status import FRESH, ShareHolder
 from reshare.possession.topics import Topic

@@ -10,8 +10,9 @@ from uuid import UUID
 from django.db.models import F
 
 from reshare.engine.outside_room import outside_parties, tell_peers
+from reshare.evidence import queries
 from reshare.models import ProofChallenge
-from reshare.possession import queries, reports, unanswered
+from reshare.possession import reports, unanswered
 from reshare.possession.messages import Challenge, Report, ShareState
 from reshare.possession.topics import Topic
 

@@ -10,10 +10,10 @@ from reshare.engine import challenges
 from reshare.engine.answers import answer_challenges, due_among
 from reshare.engine.outside_room import outside_parties, tell_peers
 from reshare.engine.snapshot import Snapshot
+from reshare.evidence.queries import reports_about
 from reshare.models import ProofChallenge, Reshare, ShareReport
 from reshare.possession import reports
 from reshare.possession.expiry import expire_hello, expire_override, expire_proofs, expire_waivers
-from reshare.possession.queries import reports_about
 from reshare.possession.status import ShareCheck, records_of_new
 from reshare.possession.topics import Topic, new_topic, old_topic
 from reshare.rule.types import HolderStatus, Kind

@@ -19,10 +19,10 @@ from reshare.engine import queries
 from reshare.engine.missing_shares import is_given_up
 from reshare.evidence import acceptor_record, other_attempts
 from reshare.evidence.counting import attempt_of, converted, rule_receipts
+from reshare.evidence.queries import living_shares_of
 from reshare.models import Reshare
 from reshare.orders import sharing_orders
 from reshare.possession.old_quorum import OldQuorum, old_quorum, records_of_old
-from reshare.possession.queries import living_shares_of
 from reshare.possession.quorums import Quorum, passed_deadlines
 from reshare.possession.reports import check_own
 from reshare.possession.status import Records, ShareCheck, ShareHolder, holders_of, records_of_new

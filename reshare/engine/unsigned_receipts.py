@@ -28,9 +28,9 @@ from mpc.identity import encode_keygen_id
 from reshare.engine import queries
 from reshare.engine.snapshot import Snapshot, take_snapshots
 from reshare.evidence.counting import converted
+from reshare.evidence.queries import attempts_that_made
 from reshare.models import Reshare
 from reshare.orders import sharing_orders
-from reshare.protocol.queries import attempts_that_made
 from reshare.rule import facts
 from reshare.rule.table import EnabledTransition, enabled
 

@@ -14,8 +14,8 @@ from typing import Any, NotRequired, TypedDict
 from keys import clock
 from keys.receipts.receipts import find_by_gids
 from keys.receipts.signed import Receipt
+from reshare.evidence import queries
 from reshare.models import Reshare
-from reshare.possession import queries
 from reshare.possession.outages import outages_of
 from reshare.possession.quorums import Quorum
 from reshare.possession.reading import read_once

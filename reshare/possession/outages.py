@@ -7,8 +7,8 @@ from audit import services as audit
 from keys.receipts.signed import PROMISED, STORED, Receipt, parse_unverified
 from keys.receipts.signers import signer_of
 from mpc.identity import encode_keygen_id
+from reshare.evidence import queries
 from reshare.models import MovedKey, ResponseCount
-from reshare.possession import queries
 
 WAIVE = "waive"  # the kind of the decision
 

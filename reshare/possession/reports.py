@@ -22,9 +22,9 @@ from keystore import KeystoreUnavailable
 from mpc.identity import encode_keygen_id
 from mpc.reshare import verify_hellos
 from mpc.schemes import group_of
-from reshare.evidence import preimages
+from reshare.evidence import preimages, queries
 from reshare.models import ProofChallenge, Reshare, ShareReport
-from reshare.possession import messages, queries
+from reshare.possession import messages
 from reshare.possession.messages import Challenge, Report, ShareState
 from reshare.possession.outages import record_response
 from reshare.possession.topics import Topic

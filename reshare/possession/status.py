@@ -29,15 +29,14 @@ from keys.models import KeyShare
 from keys.receipts.receipts import find
 from keys.receipts.signed import AUTOMATIC, CONFIRMED, DELETED, STORED, Receipt
 from mpc.identity import encode_keygen_id
+from reshare.evidence import queries
 from reshare.evidence.counting import counted_receipts
 from reshare.models import Reshare, ShareReport
-from reshare.possession import queries
 from reshare.possession.messages import ShareState
 from reshare.possession.outages import current_outages
 from reshare.possession.quorums import Quorum
 from reshare.possession.reading import read_once
 from reshare.rule.types import Holder, HolderStatus
-from vertex.postgres.rows import new
 
 FRESH = timedelta(minutes=2)
 PATIENCE = timedelta(seconds=15)  # after this, a holder that hasn't answered a challenge counts as not responding
@@ -144,7 +143,7 @@ def holders_of(
         waived = _waived_statuses(row.waivers, now)
     holders = []
     for party in quorum.parties:
-        report = reports.get(party) or new(ShareReport)
+        report = reports.get(party) or ShareReport()
         loss = _loss_of(quorum, party, report, erased, recorded, now, is_checked=party in checks)
         if party in stored and party == bytes(row.identity.public) and row.new_share_id is None:
             loss = Loss.MISSING  # it has stored that share at its earlier vertex, and was restored from a backup

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from keys.models import KeyShare, PartyIdentity
+from reshare.evidence import queries
 from reshare.models import ProofChallenge, Reshare
-from reshare.possession import queries
 
 
 class Topic(NamedTuple):

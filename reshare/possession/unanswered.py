@@ -10,8 +10,9 @@ from typing import NamedTuple
 
 from keys import clock
 from mpc.identity import encode_keygen_id
+from reshare.evidence import queries
 from reshare.models import ProofChallenge
-from reshare.possession import messages, queries
+from reshare.possession import messages
 from reshare.possession.messages import Challenge, Report
 from reshare.possession.status import PATIENCE
 from reshare.possession.topics import Topic

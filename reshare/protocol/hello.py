@@ -8,6 +8,7 @@ from mpc.keygen import verify_preimage
 from mpc.wire import MAX_K_STEP, MAX_RECEIPT_BYTES, Description
 from reshare.evidence import acceptor_record, preimages
 from reshare.evidence.counting import attempt_of, held_rule_receipts
+from reshare.evidence.queries import attempts_that_made
 from reshare.models import Reshare
 from reshare.protocol import queries
 from reshare.rule.facts import tolerated_liars
@@ -43,7 +44,7 @@ def completion_receipts(row: Reshare) -> list[bytes]:
         return []
     return [
         encoded
-        for rid in queries.attempts_that_made(bytes(row.old_share.gid))
+        for rid in attempts_that_made(bytes(row.old_share.gid))
         for encoded, receipt in receipts.find(rid)
         if receipt.kind == receipts.DELETED and len(encoded) <= MAX_RECEIPT_BYTES
     ]

@@ -58,12 +58,6 @@ def other_attempts_of(row: Reshare) -> list[Reshare]:
     return select(Reshare, same_shares, [row.identity_id, row.gid, row.id])
 
 
-def attempts_that_made(gid: bytes) -> list[bytes]:
-    """Return the `rid` of each attempt whose new shares are this generation."""
-    made = fetch("SELECT DISTINCT rid FROM reshare_reshare WHERE new_gid = %s", [gid])
-    return [bytes(rid) for (rid,) in made if rid is not None]
-
-
 def each_takes_part(pairs: Iterable[tuple[bytes, bytes]]) -> list[bool]:
     """Return for each `rid` and party whether the attempt is known here and has the party in a quorum."""
     query = "SELECT FROM reshare_reshare WHERE rid = %s AND old_parties || new_parties ? %s LIMIT 1"
