@@ -27,7 +27,7 @@ from tests.tools.bench import (
     throttled,
     vault_start,
 )
-from tests.tools.bench.queries import Size
+from tests.tools.bench.large_database import Size
 
 
 def test_cost_of_a_signature_over_rest_is_compared_with_that_in_memory(cluster: Cluster) -> None:

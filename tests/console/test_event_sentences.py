@@ -14,8 +14,8 @@ from reshare.history.events import HOLDER_STEPS
 from reshare.models import Reshare
 from reshare.rule.table import TABLE
 from reshare.rule.types import Kind
+from tests.reshare.acts import CALLS, ONLY_STORED, TESTED_ELSEWHERE, isolated
 from tests.reshare.full_disk import WORKER_EVENTS, FullDisk
-from tests.reshare.test_events_fail import CALLS, ONLY_STORED, TESTED_ELSEWHERE, isolated
 
 pytestmark = pytest.mark.long
 

@@ -21,7 +21,7 @@ from tests.audit.console import client_of
 from tests.life import Party, Vertex, in_parallel
 from tests.periodic import clean_once, sweep_once
 from tests.tools.bench.growth import REQUESTS
-from tests.tools.bench.queries import Size, examples, multiply
+from tests.tools.bench.large_database import Size, examples, multiply
 from vertex.postgres import rows as written
 
 pytestmark = pytest.mark.long

@@ -20,7 +20,7 @@ from tests.audit.logged import append
 from tests.audit.shown import ready_deletion
 from tests.decided import decide
 from tests.keys.accounts.authenticator import Authenticator
-from tests.reshare.test_events_fail import new_operator
+from tests.reshare.full_disk import new_operator
 
 PAGE = (Path(__file__).parents[2] / "docs/reference/event-log.md").read_text()
 LONGEST_TERM = 32_766  # bytes; Lucene rejects the whole document if it has a longer one

@@ -17,7 +17,7 @@ from keys.models import Stop
 from keys.safeguards import host_changes
 from keystore import KeystoreUnavailable, keystore
 from tests.audit.logged import as_owner
-from tests.reshare.test_events_fail import CALLS, isolated
+from tests.reshare.acts import CALLS, isolated
 
 __all__ = ["isolated"]
 

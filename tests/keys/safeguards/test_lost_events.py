@@ -12,7 +12,8 @@ from reshare.history.events import HOLDER_STEPS
 from reshare.models import Reshare
 from reshare.rule.table import TABLE
 from reshare.rule.types import Kind
-from tests.reshare.test_events_fail import CHECKOUT, ONLY_STORED
+from tests.reshare.acts import ONLY_STORED
+from tests.suites.table import CHECKOUT
 
 APPS = ("audit", "keys", "reshare", "peers", "wallets", "node", "console", "server", "vertex")
 RECORDER = re.compile(r"\b(_?record|record_each|record_refusal|record_change)\(")

@@ -24,7 +24,7 @@ from cluster.cluster import CHECKOUT, Cluster
 from cluster.process import python
 from cluster.vertex import Vertex
 from tests.tools.bench.figures import Figure, say
-from tests.tools.bench.queries import Size, examples, fill, journal_names, make_auditors
+from tests.tools.bench.large_database import Size, examples, fill, journal_names, make_auditors
 
 PARTIES = 3  # the vertices with few and with many rows, and the one that signs with both
 SMALL, LARGE = Size(1_000, 1_000, 1_000), Size(100_000, 1_000_000, 10_000_000)

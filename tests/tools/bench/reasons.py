@@ -14,7 +14,7 @@ import httpx
 from cluster.cluster import Cluster
 from tests.tools.bench.figures import Figure, say
 from tests.tools.bench.growth import compared, signed_in
-from tests.tools.bench.queries import add_reasons
+from tests.tools.bench.large_database import add_reasons
 
 PARTIES = 2
 EVENTS = (20_000, 200_000)

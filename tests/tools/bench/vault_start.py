@@ -28,7 +28,7 @@ from cluster.vault import KV, TRANSIT, Vault
 from cluster.vertex import PROCESSES, Vertex
 from tests.tools.bench.figures import Figure, say
 from tests.tools.bench.growth import Side
-from tests.tools.bench.queries import Size, fill, journal_names
+from tests.tools.bench.large_database import Size, fill, journal_names
 
 PARTIES = 1  # the partner; `measure` adds the vertex that uses Vault
 SIZE = Size(100_000, 1_000, 1_000)
