@@ -58,6 +58,9 @@ def _contradictions(env: Environment) -> Iterator[tuple[tuple[str, ...], str]]:
     keystore = "VERTEX_KEYSTORE"
     if value(directory) and value(keystore) and Path(env(keystore)).is_relative_to(env(directory)):
         yield (directory, keystore), f"{keystore} is inside {directory}: the backups must be on another disk"
+    # A pass over the backups holds a lock. With fewer connections, a hung directory would block all transactions.
+    if value(directory) and is_worker and value(pool := "VERTEX_DB_POOL") in (1, 2):
+        yield (pool, directory), f"{directory} is set, so {pool} must be at least 3"
 
     metrics, admin = names = ("VERTEX_METRICS_TOKEN", "VERTEX_ADMIN_TOKEN")
     if value(metrics) and value(metrics) == value(admin):

@@ -92,6 +92,11 @@ REFUSED = {
         | {"VERTEX_BACKUP_DIRECTORY": "/data", "VERTEX_KEYSTORE": "/data/keystore"},
         "must be on another disk",
     ),
+    "too few connections for backups": (
+        {"VERTEX_BACKUP": "encrypted", "VERTEX_BACKUP_PUBLIC_KEY": KEY, "VERTEX_MASTER_KEY": KEY}
+        | {"VERTEX_BACKUP_DIRECTORY": "/backups", "VERTEX_DB_POOL": "2"},
+        "VERTEX_DB_POOL must be at least 3",
+    ),
     "plain backups with a key": ({"VERTEX_BACKUP": "plaintext", "VERTEX_BACKUP_PUBLIC_KEY": KEY}, "nothing is encr"),
     "one token for both": ({"VERTEX_ADMIN_TOKEN": SECRET, "VERTEX_METRICS_TOKEN": SECRET}, "is the same as"),
     "an unused HSM": ({"VERTEX_PKCS11_MODULE": "/a.so", "VERTEX_MASTER_KEY": KEY}, "VERTEX_KEYSTORE_KIND is not"),
