@@ -4,6 +4,7 @@ import shutil
 import signal
 import subprocess
 import sys
+from datetime import timedelta
 from pathlib import Path
 from unittest.mock import Mock
 from uuid import uuid4
@@ -83,6 +84,16 @@ def test_later_erasure_waits_for_the_next_epoch_and_its_interval(settings, monke
     record_erasure("share", later := uuid4())
     assert (state(), state(later)) == ("done", "pending")
     assert directory_epochs().own == directory_epochs().current()
+
+
+@pytest.mark.parametrize(("age", "locks"), [(0, 0), (memory.SETTLE + 1, 1)], ids=["fresh", "settled"])
+def test_erasure_causes_work_only_once_it_has_settled(settings, monkeypatch, age, locks):
+    settings.VERTEX_REPLACE_WORKERS_EVERY = 300
+    monkeypatch.setattr(memory, "free_database_locks", lock := Mock(wraps=memory.free_database_locks))
+    record_erasure("share", SHARE)
+    Erasure.objects.update(created_at=timezone.now() - timedelta(seconds=age))
+    memory.advance()
+    assert (lock.call_count, Erasure.objects.exclude(epoch=None).count()) == (locks, locks)
 
 
 def test_share_that_is_erased_again_is_pending_again():

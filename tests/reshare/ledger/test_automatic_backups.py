@@ -62,6 +62,18 @@ def test_holders_take_turns_so_that_only_the_first_needs_a_second_letter(backups
     assert (backups.files("abc"), posts) == ({name: [2] for name in "abc"}, {"a": 2, "b": 1, "c": 1})
 
 
+def test_another_holders_file_causes_a_pass_only_while_an_old_file_waits(backups, sites, monkeypatch, settings):
+    backups.enable("a")
+    passed, keep = [], keeper.Keeper.keep
+    monkeypatch.setattr(
+        keeper.Keeper, "keep", lambda *given, **named: passed.append(settings.VERTEX_NAME) or keep(*given, **named)
+    )
+    backups.enable("bc")
+    assert (usable(sites, "a"), "a" in passed) == (3, False)
+    refresh(backups)
+    assert (backups.files("a"), passed.count("a") > 1) == ({"a": [2]}, True)
+
+
 def test_lost_announcements_are_made_up_for_after_one_sweep(backups, sites):
     backups.enable("abc")
     sites.reshare("abc", confirming="ab")
