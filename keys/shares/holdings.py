@@ -205,13 +205,18 @@ def _admit_file(generation: Generation, declared: Declaration, row: Holding) -> 
     """Return whether a received declaration about an automatic backup counts.
 
     If it lacks the signature of the party's vertex or is from the future, it can only list a file of which the ledger
-    knew nothing. Ignoring it would make the party's erasure look like one without a backup.
+    knew nothing. Ignoring it would make the party's erasure look like one without a backup. A vertex with a fast clock
+    can also withdraw its read-back, because an old file might otherwise be deleted on the strength of it.
     """
-    if is_from_future(declared) or (holder := vouching_holder(generation.key_id, declared)) is None:
-        row.serial, row.file_state, row.uncopied, row.dispute = 0, FileState.PENDING.value, False, ""
-        return declared.destroyed_at is None
-    row.holder = holder
-    return True
+    holder = vouching_holder(generation.key_id, declared)
+    if holder is not None and not is_from_future(declared):
+        row.holder = holder
+        return True
+    if holder is not None and row.file_state != FileState.READABLE:
+        files = standing().filter(key_id=generation.key_id, gid=declared.gid, party=declared.party, kind=row.kind)
+        files.filter(file_state=FileState.READABLE).update(file_state=FileState.UNREADABLE)
+    row.serial, row.file_state, row.uncopied, row.dispute = 0, FileState.PENDING.value, False, ""
+    return declared.destroyed_at is None
 
 
 def _own_rows(party: bytes, gid: bytes, kind: str) -> QuerySet[Holding]:

@@ -63,13 +63,34 @@ def test_reader_of_an_old_file_cannot_make_a_proof_say_that_it_is_deleted(backup
     assert (report.is_settled, "May still exist: automatic backup at b" in " ".join(report.warnings)) == (False, True)
 
 
-def test_holder_with_a_fast_clock_does_not_look_as_if_it_had_no_backup(backups, sites, full, monkeypatch, settings):
+def set_clock_of_b_ahead(monkeypatch, settings):
     serial_after = copies._serial_after
 
     def ten_minutes_ahead_at_b(last, now=None):
         return max(serial_after(last, now), serial_after(None) + (600_000 if settings.VERTEX_NAME == "b" else 0))
 
     monkeypatch.setattr(copies, "_serial_after", ten_minutes_ahead_at_b)
+
+
+def test_holder_with_a_fast_clock_can_withdraw_its_file(backups, sites, full, monkeypatch, settings):
+    backups.enable("ab")
+    full.add("a")
+    refresh(backups)
+    assert backups.files("ab") == {"a": [1], "b": [1, 2]}
+    set_clock_of_b_ahead(monkeypatch, settings)
+    full.add("b")
+    for path, (content, _) in shares_in(backups.folder("b"), backups.key).items():
+        if content.generation == 2:
+            path.unlink()
+    backups.sweep("b")
+    backups.announce()
+    full.remove("a")
+    backups.settle()
+    assert backups.files("ab") == {"a": [1, 2], "b": [1]}
+
+
+def test_holder_with_a_fast_clock_does_not_look_as_if_it_had_no_backup(backups, sites, full, monkeypatch, settings):
+    set_clock_of_b_ahead(monkeypatch, settings)
     backups.enable("ab")
     full.add("b")
     refresh(backups)
