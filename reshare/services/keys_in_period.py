@@ -26,7 +26,7 @@ def keys_in_period(first: datetime | None, after: datetime | None, user: ApiUser
         shares = shares.filter(user=user)
     by_key = defaultdict[str, dict[bytes, KeyShare]](dict)
     for share in shares.order_by("activated_at"):  # this vertex may have several shares of one generation
-        by_key[public_key_hex(share.scheme, share.public_key) or ""].setdefault(bytes(share.gid or b""), share)
+        by_key[_public_key(share)].setdefault(bytes(share.gid or b""), share)
     ledgers = _ledgers([share for generations in by_key.values() for share in generations.values()], user)
     return [
         _key(public_key, list(generations.values()), ledgers[public_key], first, end)
@@ -34,28 +34,40 @@ def keys_in_period(first: datetime | None, after: datetime | None, user: ApiUser
     ]
 
 
-def _ledgers(shares: Sequence[KeyShare], user: ApiUser | None) -> dict[str, KeyLedger]:
-    """Return the ledgers of these shares' keys by public key: that of the share in use, or else of the last one."""
+def _ledgers(shares: Sequence[KeyShare], user: ApiUser | None) -> dict[str, list[KeyLedger]]:
+    """Return the ledgers of these shares' keys by public key: those of the shares in use, or else of the last one.
+
+    A private key that was imported twice has two generations in use.
+    """
     in_use = KeyShare.objects.filter(state__in=KeyShare.SIGNING, public_key__in={share.public_key for share in shares})
     present = (in_use if user is None else in_use.filter(user=user)).select_related("identity").defer("sealed_share")
-    rows = list({public_key_hex(share.scheme, share.public_key): share for share in (*shares, *present)}.values())
-    batches = (ledgers_of(rows[start : start + _BATCH], user) for start in range(0, len(rows), _BATCH))
-    return {
-        public_key_hex(ledger.share.scheme, ledger.share.public_key) or "": ledger
-        for batch in batches
-        for ledger in batch
-    }
+    by_generation = {(_public_key(share), bytes(share.gid or b"")): share for share in present.order_by("activated_at")}
+    held = {public_key for public_key, _ in by_generation}
+    last = {public_key: share for share in shares if (public_key := _public_key(share)) not in held}
+    rows, found = [*by_generation.values(), *last.values()], defaultdict[str, list[KeyLedger]](list)
+    for start in range(0, len(rows), _BATCH):
+        for ledger in ledgers_of(rows[start : start + _BATCH], user):
+            found[_public_key(ledger.share)].append(ledger)
+    return found
+
+
+def _public_key(share: KeyShare) -> str:
+    return public_key_hex(share.scheme, share.public_key) or ""
 
 
 def _key(
-    public_key: str, shares: Sequence[KeyShare], ledger: KeyLedger, first: datetime | None, end: datetime
+    public_key: str, shares: Sequence[KeyShare], ledgers: Sequence[KeyLedger], first: datetime | None, end: datetime
 ) -> KeyInPeriod:
+    """Return a key's entry, with the backups of its newest ledger and the risks of all."""
     renewed = (share for share in shares if share.generation > 1 and share.backed_up_at is None)
     refreshes = [share for share in renewed if first is None or (share.activated_at or first) >= first]
+    ledger = ledgers[-1]
     survival = ledger.survival
     is_held = survival is not None
     backups = {row.keygen_id for row in ledger.protecting if is_held and row.is_usable_backup}
-    remains = [row for row in ledger.exposure.holdings if row.is_old or row.is_whole_key or not is_held]
+    holdings = [row for each in ledgers for row in each.exposure.holdings]
+    remains = [row for row in holdings if row.is_old or row.is_whole_key or not is_held]
+    present = [row for each in ledgers for row in each.present]
     return KeyInPeriod(
         public_key=public_key,
         name=shares[-1].title,
@@ -64,9 +76,9 @@ def _key(
         threshold=ledger.share.threshold if is_held else None,
         backups=sorted(ledger.names.get(party, "") for party in backups),
         has_drilled_kit=survival is not None and survival.by_kit,
-        old_entries=len(remains) + len(ledger.keystore_copies),
-        stolen=len([row for row in ledger.present if row.kind == Holding.Kind.STOLEN and not row.is_old]),
-        missing=len(ledger.missing) if is_held else 0,
+        old_entries=len(remains) + sum(len(each.keystore_copies) for each in ledgers),
+        stolen=len([row for row in present if row.kind == Holding.Kind.STOLEN and not row.is_old]),
+        missing=sum(len(each.missing) for each in ledgers) if is_held else 0,
     )
 
 

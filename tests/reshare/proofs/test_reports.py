@@ -154,6 +154,15 @@ def test_report_of_a_period_shows_the_trouble_of_keys_without_a_reshare(vertex, 
     assert "1 with a STOLEN share" in period_report.headline(starts) == period_report.headline(starts[::-1])
 
 
+@pytest.mark.parametrize("robbed", [0, 1])
+def test_report_of_a_period_shows_a_theft_from_either_import_of_one_key(vertex, admin, robbed):
+    shares = [vertex.keygen(["alice", name], 2, "ed25519")[0].share for name in "xy"]
+    KeyShare.objects.update(public_key=shares[0].public_key)  # as two imports of one private key leave them
+    for share in KeyShare.objects.filter(gid=shares[robbed].gid):
+        record_own_theft(share, actor="admin")
+    assert "1 with a STOLEN share" in report(admin)["verdict"]
+
+
 def test_loss_of_a_present_share_leaves_the_key_settled(vertex, old, admin):
     share = new_parties(old, refresh(vertex, old))[0].share
     present = {"gid": share.gid, "origin": share.gid, "threshold": 2, "is_old": False, "party": old[2].identity}
