@@ -37,6 +37,7 @@ class PartyStatements:
     receipts: list[Receipt] = field(default_factory=list)
     vertices: set[str] = field(default_factory=set)  # digits
     decisions: dict[PublicDecision, DecisionRecord | None] = field(default_factory=dict)
+    signs_receipts: bool = False  # an outcome says that the party's vertex signs every receipt
     has_bad_outcome: bool = False
     has_alarm: bool = False  # the writer claims that a receipt lacks the signature of this party's vertex
 
@@ -54,6 +55,7 @@ class PartyStatements:
             return
         if outcome is not None:
             self.vertices.add(outcome.digits)
+            self.signs_receipts |= outcome.signs_receipts
             self.decisions = dict.fromkeys(outcome.decisions) | self.decisions
 
 

@@ -8,6 +8,8 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Literal, NamedTuple
 
+import msgspec
+
 from audit import declarations
 from audit.declarations import SHARE_COPIES, Declaration
 from audit.exposure import Exposure
@@ -70,10 +72,11 @@ def remnants_of(key: KeyEvidence, signers: Signers) -> dict[Place, Remnant]:
     replaced = {attempt.statement.old.gid for attempt in key.completed}
     activated = {attempt.statement.gid_new for attempt in key.completed}
     found = {remnant.place: remnant for remnant in (*_old_shares(key, signers), *_parked_shares(key))}
-    # Of two declarations with one serial, the one without a destruction holds. A deletion that may be forged comes
-    # first, so that it replaces no other declaration.
+    # Of two declarations with one serial, the one without a destruction holds. A deletion that may be forged shows
+    # only that there was a file, and comes first, so that it replaces no other declaration.
     unsigned = set(filter(signers.is_unsigned_deletion, key.declarations))
-    for declared in (*sorted(unsigned, key=_rank), *sorted(key.declarations - unsigned, key=_rank)):
+    files = (msgspec.structs.replace(deletion, destroyed_at=None) for deletion in unsigned)
+    for declared in (*sorted(files, key=_rank), *sorted(key.declarations - unsigned, key=_rank)):
         if declared.kind != "parked" or declared.gid not in activated | replaced:
             found[declared.party, declared.gid, declared.kind] = replace(
                 _declared(declared), is_claimed=declared.witness is not None
@@ -155,7 +158,7 @@ def _deleted_shares(key: KeyEvidence, signers: Signers) -> Iterator[Remnant]:
                 # The file may lack the reshare that shows the former card, and still have the new card's statement.
                 vouched = doubt if stated and expected and original_ended_by(stated) == expected else None
                 yield Remnant(party, old.gid, "share", exists=False, ended_at=erased_at(deletion), doubt=vouched)
-            elif stated and original_ended_by(stated) in {expected, *signers.vertices_of(attempt, party)} - {None}:
+            elif stated and original_ended_by(stated) in signers.erasers_of(attempt, party):
                 yield Remnant(party, old.gid, "share", exists=False, ended_at=_declared(stated).ended_at, doubt=doubt)
             elif old.gid in replaced:
                 yield Remnant(party, old.gid, "share", doubt=doubt)

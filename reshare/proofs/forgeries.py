@@ -39,6 +39,16 @@ class Signers:
         holders = (other for other in attempt.parties if not self._succeeds(attempt, other, party))
         return own.difference(*(self._vertices[other] for other in holders if self._vertices[other] != own))
 
+    def erasers_of(self, attempt: VerifiedAttempt, party: bytes) -> set[str]:
+        """Return the vertices whose signature can end a party's share or file.
+
+        The reader's cards are matched only with outcomes. So the `expected` vertex needs one if the party has any, or
+        an exporter that has read a backup could sign all the party's receipts again with a key of its own.
+        """
+        expected, with_outcomes = self.expected(attempt, party), self._vertices[party]
+        is_checked = expected in with_outcomes or not with_outcomes
+        return self.vertices_of(attempt, party) | ({expected} if expected and is_checked else set())
+
     def _succeeds(self, attempt: VerifiedAttempt, joining: bytes, party: bytes) -> bool:
         """Return whether a party joins in the place of another, and the reader's cards give both the same name."""
         about = attempt.statement
@@ -50,6 +60,8 @@ class Signers:
         """Return whether a receipt may be forged. A new vertex with an outcome is checked against the cards instead."""
         party = receipt.party
         expected, signer = self.expected(attempt, party), signer_of(receipt)
+        if receipt.kind == DELETED and (expected is not None or self._signs_receipts(attempt, party)):
+            return signer not in self.erasers_of(attempt, party)
         if expected is not None:
             return signer != expected and signer not in self.vertices_of(attempt, party)
         needs_outcome = outcomes.belongs_in(receipt.kind, joins=party not in attempt.statement.old.identities)
@@ -59,15 +71,24 @@ class Signers:
         """Return whether the deletion of an automatic backup lacks the signature of its party's vertex."""
         if declared.file is None or declared.destroyed_at is None:
             return False
-        party, known = declared.party, set[str | None]()
+        party, known = declared.party, set[str]()
         for attempt in (attempt for attempt in self._attempts if party in attempt.parties):
-            known |= {self.expected(attempt, party), *self.vertices_of(attempt, party)} - {None}
+            known |= self.erasers_of(attempt, party)
         signer = file_signer(declared)
         if known or signer is None:
             return signer not in known
         # The party has signed no receipt, so only the vertex that has declared the file can end it.
         files = (other for other in self._declarations if other.file is not None and other.destroyed_at is None)
         return any(file_signer(file) != signer for file in files if (file.party, file.gid) == (party, declared.gid))
+
+    def _signs_receipts(self, attempt: VerifiedAttempt, party: bytes) -> bool:
+        """Return whether an outcome about this generation or an earlier one says that the party's vertex signs."""
+        gids, unseen = {attempt.statement.old.gid}, dict(self._making)
+        while earlier := unseen.pop(attempt.statement.old.gid, None):
+            attempt = earlier
+            gids.add(attempt.statement.old.gid)
+        stated = (other.parties.get(party) for other in self._attempts if other.statement.old.gid in gids)
+        return any(each.signs_receipts for each in stated if each is not None)
 
     def _has_earlier_outcome(self, attempt: VerifiedAttempt, receipt: Receipt) -> bool:
         """Return whether the party has signed an outcome before. Its vertex may sign those but not its receipts."""

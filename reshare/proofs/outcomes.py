@@ -75,10 +75,15 @@ class DecisionRecord(Struct, frozen=True):
 
 
 class VertexOutcome(Struct, frozen=True):
-    """The signed content. `vertex` is the identity key (P-256, 33 bytes)."""
+    """The signed content. `vertex` is the identity key (P-256, 33 bytes).
+
+    `signs_receipts` says that the vertex signs every receipt. The reader of a backup can remove those signatures, but
+    needs an outcome for the party to match a card. A stored outcome may lack this field.
+    """
 
     vertex: bytes
     decisions: Annotated[tuple[PublicDecision, ...], Meta(max_length=MAX_DECISIONS)]
+    signs_receipts: bool = False
 
     @property
     def key(self) -> ec.EllipticCurvePublicKey:
@@ -100,9 +105,8 @@ def issue(
 ) -> list[bytes]:
     """Return the payload and the signature of an outcome with the last of these decisions."""
     public = vertex.public_key().public_bytes(Encoding.X962, PublicFormat.CompressedPoint)
-    payload = msgspec.msgpack.encode(
-        VertexOutcome(public, tuple(record.public(party) for record in records[-MAX_DECISIONS:]))
-    )
+    decisions = tuple(record.public(party) for record in records[-MAX_DECISIONS:])
+    payload = msgspec.msgpack.encode(VertexOutcome(public, decisions, signs_receipts=True))
     return [payload, vertex.sign(_message(party, rid, payload), ec.ECDSA(SHA256()))]
 
 

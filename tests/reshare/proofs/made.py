@@ -3,6 +3,8 @@
 from datetime import UTC, datetime
 
 from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.hashes import SHA256
+from msgspec import msgpack
 
 from audit import declarations
 from keys.cards.signed import parse_card
@@ -29,8 +31,15 @@ class Made:
         self.preimage = simulated_reshare("abd", 2, number)[1][public("a")].preimage
         self.about = verify_preimage(self.preimage)
 
-    def outcome(self, name, vertex=None):
-        return outcomes.issue(VERTICES[vertex or name], party=public(name), rid=self.about.rid, records=[RECORD])
+    def outcome(self, name, vertex=None, signs_receipts=False):
+        """Return an outcome. Without `signs_receipts`, its receipt needs no signature of the vertex."""
+        key = VERTICES[vertex or name]
+        payload, signature = outcomes.issue(key, party=public(name), rid=self.about.rid, records=[RECORD])
+        if not signs_receipts:
+            fields = msgpack.decode(payload)
+            payload = msgpack.encode({field: fields[field] for field in ("vertex", "decisions")})
+            signature = key.sign(outcomes._message(public(name), self.about.rid, payload), ec.ECDSA(SHA256()))
+        return [payload, signature]
 
     def receipt(self, name, kind="DELETED", k=1, **body):
         about = {"subject": self.about.rid, "gid": self.about.old.gid, "k": k, "digest": self.about.digest}

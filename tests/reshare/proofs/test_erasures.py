@@ -4,6 +4,7 @@ import pytest
 
 from audit import declarations
 from keys.receipts import vertex_signatures
+from keys.receipts.file_signers import with_file_signature
 from reshare.proofs.erasures import with_original
 from tests.mpc.simulator import identity
 from tests.reshare.proofs.made import VERTICES, Made, verdict_on
@@ -34,9 +35,9 @@ def test_released_proof_verifies_with_a_true_verdict(run, proof, cards, status, 
     assert "0.2.0" not in printed
 
 
-def receipt_of_c(made, kind, outcome, signer):
+def receipt_of_c(made, kind, outcome, signer, signs_receipts=False):
     about = {"subject": made.about.rid, "gid": made.about.old.gid, "k": 1, "digest": made.about.digest}
-    body = {"outcome": made.outcome("c", outcome)} if outcome else {}
+    body = {"outcome": made.outcome("c", outcome, signs_receipts)} if outcome else {}
     return vertex_signatures.issue(identity("c"), VERTICES.get(signer), kind=kind, **about, body=body)
 
 
@@ -51,6 +52,7 @@ SIGNERS = {
     "outcome copied from the vote": (("c", "c"), ("c", None), False),
     "outcome copied, and signed by a stranger": (("c", "c"), ("c", "x"), False),
     "signed by another company": (("c", "c"), ("a", "a"), False),
+    "both signed again by a stranger": (("c", "x"), ("c", "x"), False),
 }
 
 
@@ -62,6 +64,40 @@ def test_vertex_that_has_signed_the_vote_must_sign_the_erasure(case):
         settled, text = verdict_on(made.proof(*ordered, erased="ab"))
         assert (settled, "has not signed the erasure" in text) == (counts, not counts), text
         assert not (counts and "FORGED" in text), text
+
+
+@pytest.mark.parametrize("vote", ["omitted", None, "x"], ids="vote {}".format)
+@pytest.mark.parametrize("signer", ["c", None, "x", "a"], ids="erasure {}".format)
+def test_exporter_with_a_backup_cannot_hide_that_the_vertex_signs_its_receipts(vote, signer):
+    made = Made()
+    votes = [] if vote == "omitted" else [receipt_of_c(made, "ABORTED", "c", vote, signs_receipts=True)]
+    deletion = receipt_of_c(made, "DELETED", "c", signer, signs_receipts=True)
+    settled, text = verdict_on(made.proof(*votes, deletion, erased="ab"))
+    assert settled is (signer == "c" and vote != "x"), text
+
+
+def test_outcome_of_a_failed_attempt_shows_that_the_vertex_signs_its_receipts():
+    failed, made = Made(), Made(1)
+    votes = receipt_of_c(failed, "ABORTED", "c", "c", signs_receipts=True), failed.receipt("b", "ABORTED")
+    proofs = failed.proof(*votes, erased=""), made.proof(receipt_of_c(made, "DELETED", None, None), erased="ab")
+    assert "has not signed the erasure" in verdict_on("".join(proofs))[1]
+
+
+def test_stranger_that_signs_the_vote_again_cannot_state_that_the_original_is_destroyed():
+    made = Made()
+    stated = with_original(declarations.parse(made.declared("c", "restored", destroyed_at=2)), VERTICES["x"])
+    receipts = receipt_of_c(made, "ABORTED", "c", "x"), receipt_of_c(made, "DELETED", "c", "x")
+    settled, text = verdict_on(made.proof(*receipts, erased="ab", declared=[declarations.issue(identity("c"), stated)]))
+    assert (settled, "MAY BE FORGED" in text) == (False, True), text
+
+
+def test_forged_deletion_of_a_file_does_not_count_as_its_only_declaration():
+    made, gone = Made(), declarations.FileStatement(declarations.FileState.REPLACED, uncopied=True)
+    deletion = declarations.parse(made.declared("c", "automatic", destroyed_at=2, file=gone))
+    for signer in "cx":
+        encoded = declarations.issue(identity("c"), with_file_signature(deletion, VERTICES[signer]))
+        settled, text = verdict_on(made.proof(declared=[encoded]))
+        assert settled is (signer == "c"), text
 
 
 def test_another_company_cannot_state_that_the_original_is_destroyed():
