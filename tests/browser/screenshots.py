@@ -92,7 +92,7 @@ def confirm_deletions(page: Page, cluster: Cluster) -> None:
         reload_until(page, "button[value=confirm]")
         reload_until(page, "h1:has-text('leaves and d joins')")
         if vertex.name == "a":
-            reload_until(page, "#consequence:has-text('will be erased.')")
+            reload_until(page, "#consequence:has-text('will be erased once')")
             page.fill("textarea[name=reason]", REASON)
             save(page, "confirm-deletion", "#decide")
         submit(page, vertex)
