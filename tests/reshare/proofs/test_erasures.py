@@ -6,6 +6,7 @@ from audit import declarations
 from keys.receipts import vertex_signatures
 from keys.receipts.file_signers import with_file_signature
 from reshare.proofs.erasures import with_original
+from reshare.proofs.reading import read
 from tests.mpc.simulator import identity
 from tests.reshare.proofs.made import VERTICES, Made, verdict_on
 from tests.reshare.proofs.test_verifier import STORED, run
@@ -33,6 +34,13 @@ def test_released_proof_verifies_with_a_true_verdict(run, proof, cards, status, 
     code, printed = run((STORED / f"{proof}.jsonl").read_text(), [(STORED / f"{cards}.txt").read_text()])
     assert (code, words in printed, "What signatures prove" in printed) == (status, True, True), printed
     assert "0.2.0" not in printed
+
+
+def test_stored_outcomes_say_that_their_vertices_sign_receipts(run):
+    proof = (STORED / "moves-2-signing-vertices.jsonl").read_text()
+    assert run(proof, [(STORED / "cards-2-signing-vertices.txt").read_text()])[0] == 0
+    [key] = read(proof).keys.values()
+    assert [stated.signs_receipts for stated in key.completed[0].parties.values()] == [True] * 4
 
 
 def receipt_of_c(made, kind, outcome, signer, signs_receipts=False):
