@@ -214,6 +214,8 @@ def _admit_file(generation: Generation, declared: Declaration, row: Holding) -> 
         return True
     if holder is not None and row.file_state != FileState.READABLE:
         files = standing().filter(key_id=generation.key_id, gid=declared.gid, party=declared.party, kind=row.kind)
+        latest = int(clock.now().timestamp() * 1_000)  # so that no delayed read-back undoes this
+        files.filter(serial__lt=latest).update(serial=latest)
         files.filter(file_state=FileState.READABLE).update(file_state=FileState.UNREADABLE)
     row.serial, row.file_state, row.uncopied, row.dispute = 0, FileState.PENDING.value, False, ""
     return declared.destroyed_at is None

@@ -2,6 +2,7 @@
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
+from django.db import transaction
 from django.db.models.functions import Now
 from msgspec.structs import replace
 
@@ -77,6 +78,10 @@ def test_holder_with_a_fast_clock_can_withdraw_its_file(backups, sites, full, mo
     full.add("a")
     refresh(backups)
     assert backups.files("ab") == {"a": [1], "b": [1, 2]}
+    sites.become("b")
+    share = sites.at("b").share
+    with transaction.atomic():
+        delayed = copies.declare_file(share.identity, copies.generation_of(share), FileState.READABLE)
     set_clock_of_b_ahead(monkeypatch, settings)
     full.add("b")
     for path, (content, _) in shares_in(backups.folder("b"), backups.key).items():
@@ -84,6 +89,8 @@ def test_holder_with_a_fast_clock_can_withdraw_its_file(backups, sites, full, mo
             path.unlink()
     backups.sweep("b")
     backups.announce()
+    sites.become("a")
+    news.take([delayed])
     full.remove("a")
     backups.settle()
     assert backups.files("ab") == {"a": [1, 2], "b": [1]}
