@@ -42,11 +42,13 @@ class Signers:
     def erasers_of(self, attempt: VerifiedAttempt, party: bytes) -> set[str]:
         """Return the vertices whose signature can end a party's share or file.
 
-        The reader's cards are matched only with outcomes. So the `expected` vertex needs one if the party has any, or
-        an exporter that has read a backup could sign all the party's receipts again with a key of its own.
+        An exporter that has read the party's backup can make any vertex the `expected` one. So that vertex must have
+        an outcome, because only those are matched with the reader's cards. It may be another holder's vertex only if
+        no other company has signed for the party.
         """
         expected, with_outcomes = self.expected(attempt, party), self._vertices[party]
-        is_checked = expected in with_outcomes or not with_outcomes
+        companies = {self._cards[vertex] for vertex in with_outcomes if vertex in self._cards}
+        is_checked = not with_outcomes or (expected in with_outcomes and len(companies) <= 1)
         return self.vertices_of(attempt, party) | ({expected} if expected and is_checked else set())
 
     def _succeeds(self, attempt: VerifiedAttempt, joining: bytes, party: bytes) -> bool:

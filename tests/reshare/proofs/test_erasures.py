@@ -84,6 +84,14 @@ def test_exporter_with_a_backup_cannot_hide_that_the_vertex_signs_its_receipts(v
     assert settled is (signer == "c" and vote != "x"), text
 
 
+def test_exporter_with_a_backup_cannot_pose_as_the_first_vertex_of_another_companys_party():
+    made = Made()
+    signed = [("ABORTED", "a"), ("ABORTED", "c"), ("DELETED", "a")]
+    receipts = [receipt_of_c(made, kind, vertex, vertex, signs_receipts=True) for kind, vertex in signed]
+    settled, text = verdict_on(made.proof(*receipts, erased="ab"))
+    assert (settled, "MAY BE FORGED" in text) == (False, True), text
+
+
 def test_outcome_of_a_failed_attempt_shows_that_the_vertex_signs_its_receipts():
     failed, made = Made(), Made(1)
     votes = receipt_of_c(failed, "ABORTED", "c", "c", signs_receipts=True), failed.receipt("b", "ABORTED")
