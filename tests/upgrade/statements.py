@@ -42,7 +42,8 @@ def questions():
         "remove_rule": [f"{policy}:{rule}" for policy, rule in rules],
         "operator_groups": ids(keys.Operator),
         "supersede carry agree discard": ids(Reshare),
-        "deletion": ids(audit.Deletion),
+        # An aborted reshare can't be confirmed, although some releases ask about it.
+        "deletion": audit.Deletion.objects.filter(own=True, state="pending").values_list("id", flat=True),
         "copies_destroyed": ids(audit.Holding) if hasattr(audit, "Holding") else [],
         "resume_peer": [peer.actor for peer in Peer.objects.all()],
         "start": ["vertex"],
