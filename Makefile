@@ -88,8 +88,8 @@ check-long: servers
 release-check:
 	@failed=; for step in .ci/run "make upgrade-test FROM=$(LAST_RELEASE)" "make package-test" \
 		"make simulate MINUTES=20" "make soak MINUTES=20" "make bench" "make bench ARGS=--only=plans" \
-		"make bench ARGS=--only=delay" "make bench ARGS=--only=backups" "$(PY) -m tests.bench.footprint" \
-		"$(PY) -m tests.tools.bench.compare $(LAST_RELEASE) --only idle"; do \
+		"$(PY) -m tests.packages network" "make bench ARGS=--only=delay" "make bench ARGS=--only=backups" \
+		"$(PY) -m tests.bench.footprint" "$(PY) -m tests.tools.bench.compare $(LAST_RELEASE) --only idle"; do \
 		echo "Step $$step"; $$step || failed="$$failed\n  $$step"; \
 	done; test -z "$$failed" || { printf "Failed steps:$$failed\n" >&2; exit 1; }
 
