@@ -108,13 +108,9 @@ def text_of(event: Event) -> str:
 def lookups(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
     """Return the list of all queries for names. Django does not count them, because they bypass its cursor."""
     made: list[Any] = []
-    holders_of = queries.holders_of
-
-    def counted(parties: Any) -> Any:
-        made.append(parties)
-        return holders_of(parties)
-
-    monkeypatch.setattr(queries, "holders_of", counted)
+    for name in ("holders_of", "names_of"):
+        query = getattr(queries, name)
+        monkeypatch.setattr(queries, name, lambda parties, query=query: made.append(parties) or query(parties))
     return made
 
 

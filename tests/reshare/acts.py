@@ -408,7 +408,7 @@ def reported(*states: ShareState) -> Act:
     for report in earlier:
         reports.store(report, None)
     ShareReport.objects.update(missing_at=F("missing_at") - reports.MISSING_FOR)
-    return lambda: reports.store(last, None)
+    return transaction.atomic(lambda: reports.store(last, None))
 
 
 def share_found() -> Act:

@@ -11,6 +11,7 @@ from itertools import combinations, count
 
 import pytest
 from django.db import transaction
+from msgspec.structs import replace
 
 from console.toolkit.wording.day_totals import day_total
 from keys.models import KeyShare
@@ -58,7 +59,7 @@ class Change:
         return Change(old, self.old_t, new, self.new_t, initiator, absent, callers, self.limit)
 
     def statement(self, scene, name, plan):
-        """Return what an honest vertex states."""
+        """Return what an honest vertex states, without its rules."""
         if name not in self.old:
             return Grant(knows_signed_by=True)
         own, leaving, joining = {*self.callers[name]}, {*self.old} - {*self.new}, {*self.new} - {*self.old}
@@ -103,7 +104,8 @@ def play(scene, change, spent):
         content = scene.content("move", change.old, change.new, [key], by=change.initiator, new_threshold=change.new_t)
         plan = scene.asked(content, change.absent)
     state = scene.state(plan)
-    assert grants.access_of(state, state.keys[0]).stated[state.own] == change.statement(scene, "a", state.content)
+    stated = grants.access_of(state, state.keys[0]).stated[state.own]
+    assert replace(stated, rules=None) == change.statement(scene, "a", state.content)
     statement = scene.approve(plan).statement
     if "a" not in change.new:
         return statement, "", 0
