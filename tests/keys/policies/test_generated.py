@@ -185,10 +185,11 @@ def test_generated_policy_is_refused_or_keeps_its_meaning(admin: Api, key: KeySh
             if status == 200:
                 assert body.keys() <= {"name", "rules", "allows", "confirms_deletion", HARMLESS}, "a field was dropped"
                 policy = Policy.objects.get()
+                given = {name: value for name, value in body.items() if value is not None}  # null can't omit `rules`
                 assert policy.name == body["name"].strip()
                 assert {str(each.id) for each in policy.rules.all()} == set(map(word, items(body.get("rules", []))))
-                assert set(policy.allows) == set(map(word, items(body.get("allows", []))))
-                assert policy.confirms_deletion is body.get("confirms_deletion", False)
+                assert set(policy.allows) == set(map(word, items(given.get("allows", []))))
+                assert policy.confirms_deletion is given.get("confirms_deletion", False)
                 assert_usable(admin, key, policy)
 
     check()

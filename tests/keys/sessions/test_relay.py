@@ -200,9 +200,14 @@ def test_settled_party_handles_new_statements_immediately(
     # A statement is another party's description of the key generation. It may change the outcome of the session, so the
     # party must handle it immediately.
     kind, advances, statements = handler_of(settled), [], []
-    vertex.relay.rooms[settled.room].slots[("statement/of another", 0, bytes(32).hex(), "")] = b"a preimage"
+
+    def advance(_: ProtocolSession) -> bool:
+        vertex.relay.rooms[settled.room].slots[("statement/of another", 0, bytes(32).hex(), "")] = b"a preimage"
+        advances.append(len(statements))
+        return True
+
     monkeypatch.setattr(kind, "receive_statement", lambda _, new: statements.append(new) or len(statements) == 1)
-    monkeypatch.setattr(kind, "advance", lambda _: advances.append(len(statements)) or True, raising=False)
+    monkeypatch.setattr(kind, "advance", advance, raising=False)
     services.wake(settled)
     worker.run_next_session("protocol")
     assert b"a preimage" in statements

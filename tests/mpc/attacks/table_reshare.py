@@ -35,6 +35,9 @@ DESCRIBED = {
 
 ROWS = {
     **HELLO,
+    # An old party's proof of its share covers these two.
+    "0 broadcast nonce": Row(ABORTED),
+    "0 broadcast ephemeral": Row(ABORTED, invalid=ABORTED),
     "0 broadcast role": Row(NAMED),
     "0 broadcast fields": Row(STALLED, NOT_PARSED, same=AGREED),
     "0 broadcast fields.room": Row(NAMED),
@@ -45,7 +48,7 @@ ROWS = {
     "0 broadcast fields.vote_by": Row(DONE, OWN_DEADLINE),
     "0 broadcast fields.deletions_required": Row(NAMED, OPEN_D, but={"missing": DONE}),
     **DESCRIBED,
-    "0 broadcast extra": Row(STALLED, NOT_PARSED, same={"an earlier one"}),
+    "0 broadcast extra": Row(STALLED, NOT_PARSED, but={"flipped": ABORTED, "an earlier one": ABORTED}),
     "0 broadcast extra.highest_k": Row(DONE, FREE_K, but={"too large": STALLED}),
     "0 broadcast extra.receipts": Row(DONE, OPAQUE),
     "0 broadcast extra.description": Row(STALLED, NOT_SIGNED, same={"an earlier one"}),
@@ -79,6 +82,7 @@ NO_WORD = "a joiner's statement about the old quorum is ignored"
 
 JOINERS = {
     **{name: dataclasses.replace(row, victim=VICTIM) for name, row in ROWS.items() if row.victim == JOINER},
+    **{name: HELLO[name] for name in ("0 broadcast nonce", "0 broadcast ephemeral")},
     "0 broadcast role": Row(STALLED, "a party that neither joins nor belongs to the old quorum is not admitted"),
     "0 broadcast fields": Row(STALLED, NOT_PARSED, but={"another's": DONE}, same={"an earlier one"}),
     "0 broadcast fields.scheme": Row(NAMED),

@@ -1,7 +1,8 @@
 """Recorded sessions with fixed randomness: the hash of every frame, and the full results.
 
-After an intended change of the messages, increase `mpc.params.VERSION`, and record the sessions again with
-`python -m tests.mpc.transcripts`. A new protocol or scheme needs an entry in `SCENARIOS`.
+After an intended change of the messages, increase `mpc.params.VERSION`, unless a new name in `RESHARE_PROTOCOLS` keeps
+released parties out. Then record the sessions again with `python -m tests.mpc.transcripts`. A new protocol or scheme
+needs an entry in `SCENARIOS`.
 """
 
 import hashlib
