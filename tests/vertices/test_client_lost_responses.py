@@ -270,9 +270,8 @@ def refusals(site: Site) -> None:
 
 def peer_changes(site: Site) -> None:
     site.new_key()
-    for verb in ("lost", "found"):
+    for verb in ("lost", "found", "stolen"):
         site.acts_once(f"peers {verb} b --at a", "decision.taken", check=DECISIONS)
-    site.acts_once("peers stolen b --at a", "holding.stolen", check=DECISIONS)
     assert site.lose("peers suspend c --at a").stdout.startswith("c is suspended")
     site.acts_once("peers resume c --at a", "peer.resumed", check=DECISIONS)
     assert site.lose("peers limit c --at a").stdout.startswith("c is receipts_only")
