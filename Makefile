@@ -117,7 +117,7 @@ prove: servers
 ## Play random histories of reshares and faults for MINUTES, from a new seed or from SEED.
 simulate: servers
 	@SIMULATE_MINUTES=$(MINUTES) SIMULATE_SEED=$(if $(filter file,$(origin SEED)),,$(SEED)) \
-		exec $(PY) -m pytest -q -s --show-capture=no --suite simulator
+		exec $(PY) -m pytest -q -s --show-capture=no tests/reshare/simulator/test_new_seeds.py
 
 ## Run a throwaway cluster of PARTIES vertices, described in .cluster/cluster.json.
 cluster: $(INSTALLED)
