@@ -1,4 +1,4 @@
-"""The main job: the CPU time and the SQL statements of a reshare in a room, from `existing-party` to `clean`.
+"""The main job: the CPU time and the SQL statements of a reshare in a room, from its approval to `clean`.
 
 One party of a 2-of-3 ECDSA key is replaced, and two old holders confirm the deletion. The figures are sums over all
 processes of the four vertices and the relay, less their idle load. The same protocol runs in memory at the same time.
