@@ -7,7 +7,7 @@ PARTIES ?= 5
 MINUTES ?= 30
 EXAMPLES ?= 30
 SEED ?= 1
-LAST_RELEASE := 88b939e2
+LAST_RELEASE := 0ade1e86
 READERS ?= ethereum bitcoin solana kit
 VENV := .venv
 PY := $(VENV)/bin/python
@@ -93,7 +93,7 @@ release-check:
 		echo "Step $$step"; $$step || failed="$$failed\n  $$step"; \
 	done; test -z "$$failed" || { printf "Failed steps:$$failed\n" >&2; exit 1; }
 
-## Test the upgrade from every release, or only FROM=88b939e2. Needs the git history.
+## Test the upgrade from every release, or only FROM=0ade1e86. Needs the git history.
 upgrade-test: servers
 	@exec $(PY) -m pytest -s tests/upgrade/test_releases.py -k '$(FROM)'
 

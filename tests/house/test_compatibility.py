@@ -21,13 +21,9 @@ from vertex.command import STANDALONE
 
 pytestmark = pytest.mark.check  # `make test` must pass without the git history
 
-LAST_RELEASE = "88b939e2"
+LAST_RELEASE = "0ade1e86"
 # A regular expression for the start of each reported line, and the reason for the break.
-BREAKS = {
-    r"(Async)?Vertex\.(finished|give_\w+_receipts)\b|Progress\.new\b": "These aliases were never documented.",
-    "VERTEX_CORRECTED_ONLY ": "The old multiplication is always refused. The setting is accepted without effect.",
-    "VERTEX_WORKERS_UPGRADED ": "Workers no longer need this declaration. The setting is accepted without effect.",
-}
+BREAKS = {}
 # The manual mentions these flags of curl, Compose, SOPS, Foundry and other programs.
 FOREIGN_FLAGS = {
     "--azure-kv",

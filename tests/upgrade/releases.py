@@ -63,6 +63,7 @@ RELEASES = (
     Release("2caa21e6", **_BEFORE_0_6),  # 0.5.0
     Release("6f49ea23"),  # 0.6.0
     Release("88b939e2"),  # 0.7.0
+    Release("0ade1e86"),  # 0.8.0
 )
 
 

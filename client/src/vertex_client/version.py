@@ -1,3 +1,3 @@
 """The client's version, which is also in its pyproject.toml."""
 
-VERSION = "0.8.0"
+VERSION = "0.9.0"
