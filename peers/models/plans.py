@@ -62,6 +62,7 @@ class Plan(models.Model):
     slots_until = models.DateTimeField(null=True)
     queued_at = models.DateTimeField(null=True)  # the time of the last step, if that has found no free slots
     queued_keys = models.PositiveSmallIntegerField(default=0, db_default=0)  # the keys that were idle then
+    batch_limit = models.PositiveSmallIntegerField(null=True)  # the most keys of a move's next batch
     heard_at = models.DateTimeField()  # the driver's last letter
     changed_at = models.DateTimeField()
     due_at = models.DateTimeField()

@@ -124,18 +124,12 @@ def start_attempts(state: PlanState) -> None:
 
 
 def _next_batch(state: PlanState) -> list[KeyState]:
-    """Return the keys to start now. A move waits for its whole last batch, because keys in step share their work.
-
-    Each retry of a move's batch has half as many keys, because a vertex may be too slow to finish them all in time.
-    """
+    """Return the keys to start now. A move waits for its whole last batch, because keys in step share their work."""
     running = len(state.in_stage(*IN_PROTOCOL))
     if running and state.plan.kind == "move":
         return []
     due = (key for key in state.in_stage("idle") if _may_start(state, key))
-    batch = list(islice(due, max(0, pacing.batch_size(state.plan.kind) - running)))
-    if batch and state.plan.kind == "move" and not batch[0].seen.never_met:
-        return batch[: max(1, pacing.batch_size("move") // 2 ** batch[0].row.attempts)]
-    return batch
+    return list(islice(due, max(0, pacing.batch_size(state.plan) - running)))
 
 
 def _may_be_unfilled(state: PlanState, key: KeyState) -> bool:

@@ -6,6 +6,9 @@ for its own plans. The other vertices join whatever it starts, so no two vertice
 Only a plan that could start right now is queued. The plan with the fewest keys left goes first, so a plan that has
 begun finishes, and an urgent move of one key overtakes a large request. A batch that stalls loses its slots, and its
 plan goes to the back until no plan has stalled for a while.
+
+The keys of a move's batch run in step, so a vertex that is too slow for the batch fails all of them. Each batch
+therefore has as many keys as the last one would have finished in half of `VERTEX_STORE_BY`.
 """
 
 from collections.abc import Iterator, Sequence
@@ -20,7 +23,7 @@ from peers.models import Activity, Plan
 from peers.plans import queries, waking
 from peers.plans.state import IN_PROTOCOL, PlanState
 
-BATCH = 10  # keys of a move whose protocols run together
+BATCH = 10  # the most keys of a move whose protocols run together
 KIT_BATCH = 2  # fewer, because such a session keeps its thread while it waits
 CHECKED_TOGETHER = 50  # keys of a request whose plans the peers are asked to check at the same time
 # Seconds within which a driver asks about a queued plan again. The others rely on it, and don't know its settings.
@@ -41,9 +44,20 @@ def queued_pause() -> float:
     return min(ASKS_WITHIN, _sweeps(QUEUED_PAUSE).total_seconds())
 
 
-def batch_size(kind: str) -> int:
+def batch_size(plan: Plan) -> int:
     """Return how many keys of one plan can run their protocol at the same time."""
-    return int(min(KIT_BATCH if kind == "kit" else BATCH, settings.VERTEX_MOVE_CONCURRENCY))
+    most = KIT_BATCH if plan.kind == "kit" else BATCH
+    return int(min(most, plan.batch_limit or most, settings.VERTEX_MOVE_CONCURRENCY))
+
+
+def _slot_time() -> timedelta:
+    """Return the time after which a batch counts as stalled."""
+    return timedelta(seconds=settings.VERTEX_STORE_BY / 2)
+
+
+def _next_batch_limit(plan: Plan, duration: timedelta) -> int:
+    """Return the size of a move's next batch. It at most doubles, because the last one may have failed early."""
+    return max(1, int(batch_size(plan) * _slot_time() / max(duration, _slot_time() / 2)))
 
 
 @contextmanager
@@ -52,8 +66,11 @@ def accounted(state: PlanState) -> Iterator[None]:
     plan = state.plan
     held, was_queued = plan.slots, plan.queued_at is not None
     plan.slots = min(held, len(state.in_stage(*IN_PROTOCOL)))
-    if not plan.slots and plan.slots_until is not None and state.now < plan.slots_until:
-        plan.slots_until = None
+    if not plan.slots and plan.slots_until is not None:
+        if held and plan.kind == "move":
+            plan.batch_limit = _next_batch_limit(plan, state.now - (plan.slots_until - _slot_time()))
+        if state.now < plan.slots_until:
+            plan.slots_until = None
     yield
     if state.queue_pause is None:
         plan.queued_at = None
@@ -79,7 +96,7 @@ def take_slots(state: PlanState, number: int) -> bool:
     ahead = queue[: queue.index(plan)]
     taken = sum(other.slots for other in (plan, *rivals) if other.slots_until and state.now < other.slots_until)
     spare = settings.VERTEX_MOVE_CONCURRENCY - taken - number
-    if spare < sum(min(other.queued_keys, batch_size(other.kind)) for other in ahead):
+    if spare < sum(min(other.queued_keys, batch_size(other)) for other in ahead):
         state.queue_pause = queued_pause() if ahead else min(ASKS_WITHIN, FIRST_PAUSE * settings.VERTEX_SWEEP)
         if spare >= 0:
             waking.wake_reliably(ahead[0].id)
@@ -88,7 +105,7 @@ def take_slots(state: PlanState, number: int) -> bool:
         state.changed()  # so the peers are asked now, and their answers queue the plan again
         return False
     plan.slots += number
-    plan.slots_until = state.now + timedelta(seconds=settings.VERTEX_STORE_BY / 2)
+    plan.slots_until = state.now + _slot_time()
     return True
 
 
@@ -102,7 +119,7 @@ def _hears_from_all(state: PlanState) -> bool:
 def _rivals(state: PlanState) -> list[Plan]:
     """Return this driver's other plans that hold slots or wait for some."""
     plans = Plan.objects.filter(Q(slots__gt=0) | Q(queued_at__isnull=False), driver=state.own, ended_at=None)
-    columns = "kind", "created_at", "slots", "slots_until", "queued_at", "queued_keys"
+    columns = "kind", "created_at", "slots", "slots_until", "queued_at", "queued_keys", "batch_limit"
     return list(plans.exclude(id=state.plan.id).only(*columns))
 
 

@@ -59,15 +59,30 @@ def test_setting_limits_the_running_keys_of_all_plans(scene, settings, limit, ex
     assert running(scene, *(approved(scene, 3) for _ in range(3))) == expected
 
 
-@pytest.mark.parametrize(("failed", "expected"), [(0, 4), (1, 2), (2, 1), (4, 1)])
-def test_each_retry_of_a_batch_has_half_as_many_keys(scene, settings, monkeypatch, failed, expected):
-    settings.VERTEX_MOVE_CONCURRENCY = 4
-    monkeypatch.setattr(pacing, "BATCH", 4)
-    plan = scene.waiting("move", "initiator", keys=4)
-    plan.keys.update(attempts=failed)
-    scene.approve(plan)
-    scene.report(plan, "bcd", "ready")
-    assert running(scene, plan) == [expected]
+BATCH_SIZES = {
+    # The seconds that each batch takes, of the 120 that it may take, and the sizes of all batches.
+    "fast": ((5, 50), [8, 8, 8]),
+    "slow, but in time": ((79,), [8, 6]),
+    "timeouts": ((119, 119, 119, 119), [8, 4, 2, 1, 1]),
+    "keys without an attempt get the size that has worked": ((239, 55, 55), [8, 2, 2, 2]),
+    "recovery": ((600, 1, 1, 1, 1), [8, 1, 2, 4, 8, 8]),
+    "a clock that was set back": ((239, -10), [8, 2, 4]),
+}
+
+
+@pytest.mark.parametrize(("durations", "expected"), BATCH_SIZES.values(), ids=BATCH_SIZES)
+def test_size_of_a_batch_follows_the_duration_of_the_last(scene, settings, monkeypatch, clock, durations, expected):
+    settings.VERTEX_MOVE_CONCURRENCY = 8
+    monkeypatch.setattr(pacing, "BATCH", 8)
+    began = timezone.now()
+    clock.now = lambda: began + timedelta(seconds=clock.ahead)
+    sizes = running(scene, plan := approved(scene, sum(expected) + 1))
+    for seconds in durations:
+        clock.ahead += seconds
+        Activity.objects.update(last_contact=clock.now())
+        finish_batch(plan)
+        sizes += running(scene, plan)
+    assert sizes == expected
 
 
 def test_no_slot_is_taken_while_another_worker_counts_them(scene):
