@@ -1,36 +1,38 @@
-"""The CPU time of refreshes with and without automatic backups, alternating between two quorums of one cluster.
+"""The CPU time of ECDSA refreshes with and without automatic backups.
 
-A turn counts all processes and servers, minus what the cluster uses when it is idle. Both quorums' turns have the same
-tail, in which the files are replaced, because a refresh has late work of its own.
+Three clusters run side by side: one with backups, one without, and one that stays idle. The first two refresh in each
+turn, and take turns to go first. A cluster's cost is that of all its processes and servers, less that of the idle one
+in the same seconds. An earlier idle period would not do, because the idle load of a turn exceeds the cost of a refresh,
+and changes with the machine's speed.
 """
 
+import tempfile
 import time
 from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass
 from functools import partial
+from math import sqrt
+from pathlib import Path
+from statistics import mean, stdev
 
-from cluster.cluster import Cluster
+from cluster.cluster import UNLIMITED, Cluster
 from cluster.peers import VertexShare, call, introduce, listed, make_key, new_user, wait_for_names, wait_until
 from cluster.vertex import Vertex
 from tests.tools.bench import processes
 from tests.tools.bench.figures import Figure, say
 
-PARTIES = 6
-WITH_FILES, PLAIN = "abc", "def"
-# The scheme, the keys that are refreshed one after the other in a turn, and the turns of each quorum.
-CASES = (("ecdsa", 8, 2), ("ecdsa", 1, 4))
+PARTIES = 3
+CASES = ((1, 12), (8, 3))  # the keys that are refreshed one after the other in a turn, and the number of turns
 BAR = 1.1
-# Seconds after a turn's last refresh. The reports about cleared memory follow after half a minute, so they fall well
-# inside the next turn.
-_TAIL = 22.0
-_IDLE = 20.0  # seconds
+_TAIL = 16.0  # seconds after a turn's last refresh, in which the files are replaced
+_LATE_WORK = 20.0  # further seconds after the last turn, because the reports about erasures follow half a minute later
 
 
-class HalfWithBackups(Cluster):
-    """A cluster in which the vertices `WITH_FILES` have a backup directory."""
+class WithBackups(Cluster):
+    """A cluster whose vertices have a backup directory."""
 
     def settings_of(self, name: str) -> dict[str, str]:
-        if name not in WITH_FILES:
-            return {}
         (directory := self.run_dir / f"{name}-backups").mkdir(exist_ok=True)
         key = "09" + "00" * 31  # the base point of X25519, because nobody opens these files
         return {
@@ -40,31 +42,61 @@ class HalfWithBackups(Cluster):
         }
 
 
-CLUSTER = HalfWithBackups
+CLUSTER = WithBackups
+
+
+@dataclass(frozen=True, eq=False)
+class _Side:
+    """A running cluster, and the ids of the processes that were started for it."""
+
+    cluster: Cluster
+    roots: set[int]
+
+    def cpu(self) -> float:
+        return sum(process.cpu for process in processes.descendants(self.roots))
 
 
 def measure(cluster: Cluster) -> Iterator[Figure]:
-    """Yield the ratio for each case."""
-    quorums = {names: [cluster.vertex(name) for name in names] for names in (WITH_FILES, PLAIN)}
-    for vertices in quorums.values():
-        introduce(cluster, vertices)
-    for vertex in quorums[WITH_FILES]:
-        wait_until(partial(_approve_backups, vertex), "the decision about backups", every=0.5)
-    for scheme, count, turns in CASES:
-        keys = {names: _new_keys(vertices, scheme, count) for names, vertices in quorums.items()}
-        for names in quorums:
-            _turn(cluster, names, scheme, keys[names][:1])  # the first refresh loads code
-        idle = _idle_rate()
-        spent = dict.fromkeys(quorums, 0.0)
-        for number in range(turns):
-            for names in (WITH_FILES, PLAIN) if number % 2 else (PLAIN, WITH_FILES):
-                cpu, seconds = _turn(cluster, names, scheme, keys[names])
-                spent[names] += cpu - idle * seconds
-                say(f"{scheme}, {count} at {names}: {cpu:.2f} s of CPU in {seconds:.1f} s, idle {idle * seconds:.2f} s")
-        each = {names: 1000 * cpu / (count * turns) for names, cpu in spent.items()}
-        more = {"with_ms": each[WITH_FILES], "without_ms": each[PLAIN], "n": count * turns}
-        name = f"CPU of an {scheme} refresh with backups, {count} in a row"
-        yield Figure(name, spent[WITH_FILES] / spent[PLAIN], "times", BAR, more)
+    """Yield the ratio for each case, with its standard error."""
+    with ExitStack() as stack:
+        backed_up = _Side(cluster, processes.children())
+        plain, idle = (_start_like(cluster, stack) for _ in range(2))
+        for side in backed_up, plain, idle:
+            introduce(side.cluster)
+        for vertex in cluster.vertices:
+            wait_until(partial(_approve_backups, vertex), "the decision about backups", every=0.5)
+        most = max(count for count, _ in CASES)
+        keys = {side: _new_keys(side.cluster.vertices, most) for side in (backed_up, plain)}
+        _turn(cluster, [keys[backed_up][0], keys[plain][0]])  # the first refresh loads code
+        time.sleep(_LATE_WORK)
+        for count, turns in CASES:
+            costs, used = {side: list[float]() for side in keys}, {side: side.cpu() for side in (*keys, idle)}
+            for number in range(1, turns + 1):
+                order = (backed_up, plain) if number % 2 else (plain, backed_up)
+                _turn(cluster, [key for side in order for key in keys[side][:count]])
+                time.sleep(_LATE_WORK if number == turns else 0)
+                before, used = used, {side: side.cpu() for side in used}
+                load = used[idle] - before[idle]
+                for side, listed_costs in costs.items():
+                    listed_costs.append((used[side] - before[side] - load) / count)
+                say(f"with {costs[backed_up][-1]:.2f} s, without {costs[plain][-1]:.2f} s, idle {load:.2f} s")
+            yield _ratio(count, costs[backed_up], costs[plain])
+
+
+def _ratio(count: int, with_backups: Sequence[float], without: Sequence[float]) -> Figure:
+    extra = [(more - less) / mean(without) for more, less in zip(with_backups, without, strict=True)]
+    details = {"with_ms": 1000 * mean(with_backups), "without_ms": 1000 * mean(without), "n": count * len(extra)}
+    details["standard error"] = stdev(extra) / sqrt(len(extra))
+    return Figure(f"CPU of a refresh with backups, {count} in a row", 1 + mean(extra), "times", BAR, details)
+
+
+def _start_like(cluster: Cluster, stack: ExitStack) -> _Side:
+    """Start a cluster that differs from this one only in having no backups."""
+    others, folder = processes.children(), Path(stack.enter_context(tempfile.TemporaryDirectory()))
+    plain = Cluster(
+        PARTIES, folder, settings={"VERTEX_RATE": UNLIMITED}, operators=False, worker_mode=cluster.worker_mode
+    )
+    return _Side(stack.enter_context(plain), processes.children() - others)
 
 
 def _approve_backups(vertex: Vertex) -> bool:
@@ -73,33 +105,24 @@ def _approve_backups(vertex: Vertex) -> bool:
     return False
 
 
-def _new_keys(vertices: Sequence[Vertex], scheme: str, count: int) -> list[VertexShare]:
+def _new_keys(vertices: Sequence[Vertex], count: int) -> list[VertexShare]:
     owners = [new_user(vertex) for vertex in vertices]
-    keys = [make_key(vertices, scheme, api_keys=owners) for _ in range(count)]
+    keys = [make_key(vertices, "ecdsa", api_keys=owners) for _ in range(count)]
     for share in (share for shares in keys for share in shares):
         wait_for_names(share)
     return [shares[0] for shares in keys]
 
 
-def _turn(cluster: Cluster, names: str, scheme: str, keys: Sequence[VertexShare]) -> tuple[float, float]:
-    """Refresh keys. Return the cluster's CPU time, and the seconds that this took."""
-    directories = [cluster.run_dir / f"{name}-backups" for name in names if name in WITH_FILES]
-    prefixes = [key.public_key[:16] for key in keys]
-    wait_until(lambda: all(list(path.glob(f"{x}-*")) for path in directories for x in prefixes), "the first files")
-    old = [file for path in directories for prefix in prefixes for file in path.glob(f"{prefix}-*")]
-    before, begun = _cpu(), time.monotonic()
+def _turn(backed_up: Cluster, keys: Sequence[VertexShare]) -> None:
+    """Refresh keys, and wait until the cluster with backups has replaced their files."""
+    prefixes = [key.public_key[:16] for key in keys if key.vertex in backed_up.vertices]
+
+    def files() -> list[Path]:
+        return [file for prefix in prefixes for file in backed_up.run_dir.glob(f"*-backups/{prefix}-*")]
+
+    wait_until(lambda: len(files()) == PARTIES * len(prefixes), "one file for each share")
+    old = files()
     for key in keys:
-        call(key.vertex, f"POST /{scheme}/refresh", {"key_id": key.public_key}, token=key.api_key)
+        call(key.vertex, "POST /ecdsa/refresh", {"key_id": key.public_key}, token=key.api_key)
     time.sleep(_TAIL)
     wait_until(lambda: not any(file.exists() for file in old), "the deletion of the old files")
-    return _cpu() - before, time.monotonic() - begun
-
-
-def _idle_rate() -> float:
-    before = _cpu()
-    time.sleep(_IDLE)
-    return (_cpu() - before) / _IDLE
-
-
-def _cpu() -> float:
-    return sum(process.cpu for process in processes.descendants())

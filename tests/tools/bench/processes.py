@@ -47,6 +47,11 @@ def descendants(roots: Collection[int] | None = None) -> list[Process]:
     return [process for process in processes if process.pid in found - {os.getpid()}]
 
 
+def children() -> set[int]:
+    """Return the ids of the processes that this process has started itself."""
+    return {process.pid for process in descendants() if process.parent == os.getpid()}
+
+
 def cpu_seconds(pid: int) -> float:
     """Return the CPU time of all threads of one process."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()

@@ -1,6 +1,5 @@
 """The sides of a comparison. Each is a cluster of four peers, whose statements and CPU time are counted separately."""
 
-import os
 import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -13,7 +12,7 @@ from cluster.caller import Party, Refused, User
 from cluster.cluster import Cluster
 from cluster.peers import introduce
 from tests.tools.bench import queries
-from tests.tools.bench.processes import descendants
+from tests.tools.bench.processes import children, descendants
 from tests.tools.bench.reshare import wait_for_shares
 from tests.tools.bench.rest import Bench, NewQuorum, confirm
 
@@ -88,15 +87,11 @@ class Side:
 @contextmanager
 def started(cluster: Cluster, pool: ThreadPoolExecutor) -> Iterator[Side]:
     """Run a cluster whose servers count statements, and make its vertices peers."""
-    others = _children()
+    others = children()
     with cluster, ExitStack() as stack:
         urls = [cluster.owner_url(vertex.name) for vertex in cluster.vertices]  # the owner's statements don't count
         databases = [stack.enter_context(psycopg.connect(url, autocommit=True)) for url in urls]
         for database in databases:
             queries.install_statement_statistics(database)
         introduce(cluster)
-        yield Side(cluster, databases, list(map(User.at, cluster.vertices)), pool, _children() - others)
-
-
-def _children() -> set[int]:
-    return {process.pid for process in descendants() if process.parent == os.getpid()}
+        yield Side(cluster, databases, list(map(User.at, cluster.vertices)), pool, children() - others)
