@@ -5,7 +5,7 @@ from typing import Any
 from celery.signals import worker_ready
 
 from keys.sessions import signature_queue
-from peers import backups, erasures, ledger, missing_shares, revived
+from peers import backups, erasures, ledger, missing_shares, revived, routine
 from peers.letters.arrivals import LetterReader
 from peers.letters.kinds import (
     Answer,
@@ -25,7 +25,6 @@ from peers.plans import answering
 from peers.signing import awaited, replies
 from peers.signing.history import PeerStatus
 from peers.signing.received_invitations import handle_invitation
-from vertex.scheduling import lanes
 
 
 def deliver(relay: str, letterbox: str, letter: bytes) -> None:
@@ -36,7 +35,7 @@ def deliver(relay: str, letterbox: str, letter: bytes) -> None:
     elif received is not None and not received.is_timely:
         _report_clock(received)
     elif received is not None and _is_routine(received.content):
-        lanes.run(("letters", received.peer.id), _handle, received)
+        routine.run(("letters", received.peer.id), _handle, received)
     elif received is not None:
         _handle(received)
 

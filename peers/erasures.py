@@ -25,7 +25,7 @@ from keys.models import Erasure, ErasureClaim, KeyShare, Receipt
 from keys.models.erasures import MEMORY_IS_FINAL, ROTATION_IS_FINAL, UNANNOUNCED
 from keys.receipts.signed import parse_unverified
 from keys.receipts.signers import signer_of
-from peers import queries
+from peers import queries, routine
 from peers.letters.kinds import MAX_LISTED, Parties, WhichParties
 from peers.letters.opening import MAX_SKEW, ReceivedLetter
 from peers.letters.sending import send_if_possible
@@ -33,7 +33,7 @@ from peers.models import Peer, QueuedClaim
 from peers.own_keys import follow_renewal, own_keys
 from reshare.models import Reshare
 from vertex.celery import enqueue
-from vertex.scheduling import age_backoff_expression, claim_due, lanes
+from vertex.scheduling import age_backoff_expression, claim_due
 
 CURSOR = "erasures"  # marks these letters and their answers, because an answer repeats its question's cursor
 GIVE_UP_AFTER = timedelta(days=30)
@@ -48,7 +48,7 @@ def sweep() -> None:
 @shared_task(name="peers.erasure_claims")
 def claims_task() -> None:
     """Queue a batch of changed facts, and send each peer one letter with the claims that are due."""
-    lanes.run("erasure claims", _send_claims)
+    routine.run("erasure claims", _send_claims)
 
 
 def _send_claims() -> None:

@@ -3,6 +3,7 @@
 import os
 from collections.abc import Iterator
 from functools import cache
+from types import SimpleNamespace
 from uuid import uuid4
 
 import pytest
@@ -95,6 +96,12 @@ def no_repeats_to_the_relay(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(relay_health, "_store", relay_health._Store())
     monkeypatch.setattr(relay_health, "_NAMESPACE", uuid4().hex)
     monkeypatch.setattr("relay.transport.REPEAT_FOR", 0.0)
+
+
+@pytest.fixture(autouse=True)
+def no_rest_after_slow_exchanges(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep the speed of the machine from deciding whether a letter is dropped."""
+    monkeypatch.setattr("peers.routine.time", SimpleNamespace(monotonic=float))
 
 
 @pytest.fixture

@@ -39,6 +39,11 @@ def running(lease: Lease) -> Iterator[None]:
         _running.pop(name, None)
 
 
+def has_sessions() -> bool:
+    """Return whether this worker is running a session now."""
+    return bool(_running)
+
+
 def rivals() -> int:
     """Return the number of sessions that compete for this worker's CPU, or 0 if its threads are scarce.
 

@@ -23,6 +23,7 @@ from keys.models import KeyShare, PartyIdentity
 from keys.party_lists import is_member, sign_membership
 from keys.shares.storage import ShareUnusable
 from mpc.hashing import TH
+from peers import routine
 from peers.letters.envelope import fingerprint_of
 from peers.letters.kinds import MAX_LISTED, Parties, WhichParties
 from peers.letters.opening import ReceivedLetter
@@ -32,7 +33,6 @@ from peers.own_keys import own_keys
 from peers.parties import queries, statements
 from vertex import redis_commands
 from vertex.celery import enqueue
-from vertex.scheduling import lanes
 
 logger = logging.getLogger(__name__)
 
@@ -135,7 +135,7 @@ def which_parties_task(*peers: str) -> None:
     """Send each of these peers its next question."""
     for peer in peers:
         try:
-            lanes.run(("which parties", peer), _ask, peer)
+            routine.run(("which parties", peer), _ask, peer)
         except Exception:
             logger.exception("The question to %s has failed, and will be repeated", peer)
 

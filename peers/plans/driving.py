@@ -35,9 +35,13 @@ def longest_pause() -> float:
 
 
 def batch_load(state: PlanState) -> int:
-    """Return the factor, from 1 to 6, by which a move's running protocols stretch its timers."""
-    is_moving = state.plan.kind == "move" and state.plan.stop is None
-    return 1 + min(len(state.in_stage(*IN_PROTOCOL)), pacing.BATCH) // 2 if is_moving else 1
+    """Return the factor, from 1 to 10, by which a move's running protocols stretch its timers.
+
+    A batch that is small because a vertex is slow loads that vertex as much as a full one.
+    """
+    if state.plan.kind != "move" or state.plan.stop is not None or not state.in_stage(*IN_FLIGHT):
+        return 1
+    return max(1 + min(len(state.in_stage(*IN_PROTOCOL)), pacing.BATCH) // 2, pacing.slowness(state.plan))
 
 
 def size_load(state: PlanState) -> int:

@@ -46,8 +46,16 @@ def queued_pause() -> float:
 
 def batch_size(plan: Plan) -> int:
     """Return how many keys of one plan can run their protocol at the same time."""
-    most = KIT_BATCH if plan.kind == "kit" else BATCH
-    return int(min(most, plan.batch_limit or most, settings.VERTEX_MOVE_CONCURRENCY))
+    return min(_full_batch(plan), plan.batch_limit or BATCH)
+
+
+def slowness(plan: Plan) -> int:
+    """Return the factor, from 1 to `BATCH`, by which slow vertices have reduced a move's batches."""
+    return _full_batch(plan) // batch_size(plan)
+
+
+def _full_batch(plan: Plan) -> int:
+    return int(min(KIT_BATCH if plan.kind == "kit" else BATCH, settings.VERTEX_MOVE_CONCURRENCY))
 
 
 def _slot_time() -> timedelta:

@@ -5,6 +5,7 @@ from typing import Any
 from uuid import UUID
 
 from django.conf import settings
+from django.db.models import Q
 from django.db.models.functions import Now
 
 from peers.models import Plan
@@ -28,8 +29,8 @@ def wake_reliably(plan_id: UUID) -> None:
 
 
 def on_batch_finished(*, move_id: UUID, **_: Any) -> None:
-    """Let the driver start a move's next batch. It polls quickly only while a single key runs."""
-    if Plan.objects.filter(id=move_id, slots__gt=1).exists():
+    """Let the driver start a move's next batch. A first batch of one key needs no task, because it is polled."""
+    if Plan.objects.filter(Q(slots__gt=1) | Q(slots=1, batch_limit__isnull=False), id=move_id).exists():
         wake(move_id)
 
 

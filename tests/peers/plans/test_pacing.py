@@ -85,6 +85,29 @@ def test_size_of_a_batch_follows_the_duration_of_the_last(scene, settings, monke
     assert sizes == expected
 
 
+@pytest.mark.parametrize(("batch_limit", "asks_after_10_s"), [(None, True), (1, False)], ids=["fast", "slow"])
+def test_driver_asks_slow_vertices_less_often(scene, settings, monkeypatch, clock, batch_limit, asks_after_10_s):
+    settings.VERTEX_MOVE_CONCURRENCY = 10
+    monkeypatch.setattr(pacing, "BATCH", 10)
+    plan = approved(scene, 1)
+    Plan.objects.update(batch_limit=batch_limit)
+    for clock.ahead, expected in (10, asks_after_10_s), (40, True):
+        scene.sent.clear()
+        scene.step(plan)
+        assert {type(letter) for _, letter in scene.sent} == ({Ask, Start} if expected else set())
+
+
+@pytest.mark.parametrize(
+    ("slots", "batch_limit", "is_woken"), [(0, 1, False), (1, None, False), (1, 1, True), (2, None, True)]
+)
+def test_end_of_a_batch_wakes_a_driver_that_polls_rarely(scene, slots, batch_limit, is_woken):
+    plan = approved(scene)
+    Plan.objects.update(slots=slots, batch_limit=batch_limit)
+    woken()
+    waking.on_batch_finished(move_id=plan.id)
+    assert bool(woken()) is is_woken
+
+
 def test_no_slot_is_taken_while_another_worker_counts_them(scene):
     with closing(connection.copy()) as other, try_database_lock(queries._SLOTS_LOCK, other):
         plan = approved(scene)
