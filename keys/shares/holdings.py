@@ -212,12 +212,13 @@ def _admit_file(generation: Generation, declared: Declaration, row: Holding) -> 
     if holder is not None and not is_from_future(declared):
         row.holder = holder
         return True
+    row.serial = 0
     if holder is not None and row.file_state != FileState.READABLE:
+        row.serial = declared.serial - 1  # so that no delayed read-back undoes this, but the declaration counts later
         files = standing().filter(key_id=generation.key_id, gid=declared.gid, party=declared.party, kind=row.kind)
-        latest = int(clock.now().timestamp() * 1_000)  # so that no delayed read-back undoes this
-        files.filter(serial__lt=latest).update(serial=latest)
+        files.filter(serial__lt=row.serial).update(serial=row.serial)
         files.filter(file_state=FileState.READABLE).update(file_state=FileState.UNREADABLE)
-    row.serial, row.file_state, row.uncopied, row.dispute = 0, FileState.PENDING.value, False, ""
+    row.file_state, row.uncopied, row.dispute = FileState.PENDING.value, False, ""
     return declared.destroyed_at is None
 
 

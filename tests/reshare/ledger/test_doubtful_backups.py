@@ -64,24 +64,36 @@ def test_reader_of_an_old_file_cannot_make_a_proof_say_that_it_is_deleted(backup
     assert (report.is_settled, "May still exist: automatic backup at b" in " ".join(report.warnings)) == (False, True)
 
 
-def set_clock_of_b_ahead(monkeypatch, settings):
+def set_clock_of_b_ahead(monkeypatch, settings, minutes=10):
     serial_after = copies._serial_after
 
-    def ten_minutes_ahead_at_b(last, now=None):
-        return max(serial_after(last, now), serial_after(None) + (600_000 if settings.VERTEX_NAME == "b" else 0))
+    def ahead_at_b(last, now=None):
+        ahead = minutes * 60_000 if settings.VERTEX_NAME == "b" else 0
+        return max(serial_after(last, now), serial_after(None) + ahead)
 
-    monkeypatch.setattr(copies, "_serial_after", ten_minutes_ahead_at_b)
+    monkeypatch.setattr(copies, "_serial_after", ahead_at_b)
 
 
-def test_holder_with_a_fast_clock_can_withdraw_its_file(backups, sites, full, monkeypatch, settings):
+@pytest.mark.parametrize(
+    ("read_back_ahead", "is_listed"),
+    [(0, True), (4, True), (0, False)],
+    ids=["delayed read-back", "read-back by the fast clock", "the withdrawal is the first news of the file"],
+)
+def test_holder_with_a_fast_clock_can_withdraw_its_file(
+    backups, sites, full, monkeypatch, settings, read_back_ahead, is_listed
+):
     backups.enable("ab")
     full.add("a")
     refresh(backups)
     assert backups.files("ab") == {"a": [1], "b": [1, 2]}
     sites.become("b")
     share = sites.at("b").share
-    with transaction.atomic():
+    with transaction.atomic(), monkeypatch.context() as briefly:
+        set_clock_of_b_ahead(briefly, settings, read_back_ahead)
         delayed = copies.declare_file(share.identity, copies.generation_of(share), FileState.READABLE)
+    if not is_listed:
+        sites.become("a")
+        assert Holding.objects.filter(party=share.identity.public, gid=share.gid, kind="automatic").delete()[0] == 1
     set_clock_of_b_ahead(monkeypatch, settings)
     full.add("b")
     for path, (content, _) in shares_in(backups.folder("b"), backups.key).items():
