@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from audit.declarations import Declaration
 from keys.receipts.file_signers import file_signer
-from keys.receipts.signed import DELETED, STORED, Receipt
+from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, STORED, Receipt
 from keys.receipts.signers import first_signers, signer_of
 from reshare.proofs import outcomes
 from reshare.proofs.evidence import KeyEvidence, VerifiedAttempt
@@ -40,7 +40,7 @@ class Signers:
         return own.difference(*(self._vertices[other] for other in holders if self._vertices[other] != own))
 
     def erasers_of(self, attempt: VerifiedAttempt, party: bytes) -> set[str]:
-        """Return the vertices whose signature can end a party's share or file.
+        """Return the vertices whose signature can end a party's share or file, or cast its vote.
 
         An exporter that has read the party's backup can make any vertex the `expected` one. So that vertex must have
         an outcome, because only those are matched with the reader's cards. It may be another holder's vertex only if
@@ -63,6 +63,8 @@ class Signers:
         party = receipt.party
         expected, signer = self.expected(attempt, party), signer_of(receipt)
         if receipt.kind == DELETED and (expected is not None or self._signs_receipts(attempt, party)):
+            return signer not in self.erasers_of(attempt, party)
+        if expected is not None and receipt.kind in (ABORTED, CONFIRMED):
             return signer not in self.erasers_of(attempt, party)
         if expected is not None:
             return signer != expected and signer not in self.vertices_of(attempt, party)

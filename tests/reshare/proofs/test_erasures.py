@@ -92,6 +92,14 @@ def test_exporter_with_a_backup_cannot_pose_as_the_first_vertex_of_another_compa
     assert (settled, "MAY BE FORGED" in text) == (False, True), text
 
 
+@pytest.mark.parametrize("kind", ["ABORTED", "CONFIRMED"])
+@pytest.mark.parametrize("signer", ["c", "a", "x"])
+def test_vote_that_another_vertex_has_signed_first_may_be_forged(kind, signer):
+    made = Made()
+    _, text = verdict_on(made.proof(receipt_of_c(made, kind, "c", signer, signs_receipts=True), erased="ab"))
+    assert ("FORGED" in text) is (signer != "c"), text
+
+
 def test_outcome_of_a_failed_attempt_shows_that_the_vertex_signs_its_receipts():
     failed, made = Made(), Made(1)
     votes = receipt_of_c(failed, "ABORTED", "c", "c", signs_receipts=True), failed.receipt("b", "ABORTED")
