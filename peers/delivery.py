@@ -25,6 +25,7 @@ from peers.plans import answering
 from peers.signing import awaited, replies
 from peers.signing.history import PeerStatus
 from peers.signing.received_invitations import handle_invitation
+from vertex.scheduling import lanes
 
 
 def deliver(relay: str, letterbox: str, letter: bytes) -> None:
@@ -35,7 +36,8 @@ def deliver(relay: str, letterbox: str, letter: bytes) -> None:
     elif received is not None and not received.is_timely:
         _report_clock(received)
     elif received is not None and _is_routine(received.content):
-        routine.run(("letters", received.peer.id), _handle, received)
+        run = routine.run if _is_repeated(received.content) else lanes.run
+        run(("letters", received.peer.id), _handle, received)
     elif received is not None:
         _handle(received)
 
@@ -46,6 +48,11 @@ def _is_routine(content: Content) -> bool:
         is_urgent = content.possession or content.share_reports or content.without_room
         return bool(content.cursor or content.ledger) and not is_urgent
     return isinstance(content, LedgerEvidence)
+
+
+def _is_repeated(content: Content) -> bool:
+    """Return whether the sender repeats a letter until it is answered. That is not so for those about the ledger."""
+    return isinstance(content, WhichParties) and not content.ledger
 
 
 def _handle(received: ReceivedLetter) -> None:

@@ -28,7 +28,7 @@ from audit.holdings import standing, take_due
 from audit.models import Holding, Kit
 from keys.models import KeyShare
 from keys.shares.generations import present_share
-from peers import ledger_pacing, routine
+from peers import ledger_pacing
 from peers.letters.kinds import MAX_LISTED, MAX_POSSESSION, LedgerEvidence, WhichParties
 from peers.letters.opening import ReceivedLetter
 from peers.letters.sending import send_if_possible
@@ -45,7 +45,7 @@ from reshare.models import Reshare
 from vertex import redis_commands
 from vertex.celery import enqueue, enqueue_on_commit
 from vertex.liveness import reconciled
-from vertex.scheduling import claim_due
+from vertex.scheduling import claim_due, lanes
 
 _AT_ONCE = 40  # holdings of one sweep
 _MANY = 10  # generations that make a backlog
@@ -107,7 +107,7 @@ def _take_due_kits(limit: int) -> list[tuple[UUID, bytes]]:
 @shared_task(name="peers.ledger")
 def ledger_task(generations: list[tuple[str, str]]) -> None:
     """Compare a few generations, unless the workers have no time for that. A later sweep then does it."""
-    routine.run("ledger", _send_digests_in_turn, generations)
+    lanes.run("ledger", _send_digests_in_turn, generations)
 
 
 def _send_digests_in_turn(generations: list[tuple[str, str]]) -> None:

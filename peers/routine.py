@@ -2,7 +2,10 @@
 
 Threads share the CPU equally, so several exchanges can keep a protocol from meeting its deadline. The abort then causes
 further exchanges. An exchange normally takes milliseconds, so a slow one shows that the worker is overloaded. It then
-drops the next ones for a while, but only as long as it has a protocol to run. Sweeps and peers repeat them.
+drops the next ones for a while, but only as long as it has a protocol to run.
+
+Use this only for an exchange that is repeated until it is answered, and on which no deletion or vote depends. A slow
+relay starts a rest too. Comparisons of ledgers carry withdrawals and proofs, so they have their own `ledger_pacing`.
 """
 
 import time

@@ -7,7 +7,7 @@ from uuid import uuid4
 import pytest
 
 from keys.sessions import workload
-from peers import delivery, erasures, ledger, routine
+from peers import delivery, erasures, routine
 from peers.letters.kinds import LedgerEvidence, WhichParties
 from peers.parties import exchange
 
@@ -47,10 +47,9 @@ def test_slow_exchange_is_followed_by_a_rest(clock, took, pause, has_session, ex
     ("task", "arguments", "work"),
     [
         (erasures.claims_task, [], "peers.erasures._send_claims"),
-        (ledger.ledger_task, [[]], "peers.ledger._send_digests_in_turn"),
         (exchange.which_parties_task, ["b"], "peers.parties.exchange._ask"),
     ],
-    ids=["erasure claims", "ledger", "which parties"],
+    ids=["erasure claims", "which parties"],
 )
 def test_periodic_task_waits_for_the_end_of_the_rest(clock, monkeypatch, task, arguments, work):
     monkeypatch.setattr(work, done := Mock())
@@ -63,7 +62,10 @@ def test_periodic_task_waits_for_the_end_of_the_rest(clock, monkeypatch, task, a
 
 
 LETTERS = {
-    "evidence for the ledger": (LedgerEvidence(1), False),
+    "evidence for the ledger": (LedgerEvidence(1), True),
+    "the withdrawal of a backup": (LedgerEvidence(1, backups=[b"declaration"]), True),
+    "a digest of the ledger": (WhichParties(uuid4(), {}, ledger={"00": ""}), True),
+    "a report of a missing share": (WhichParties(uuid4(), {}, erasures.CURSOR, share_reports=[b"report"]), True),
     "a periodic question": (WhichParties(uuid4(), {}, "cursor"), False),
     "a question for which a request waits": (WhichParties(uuid4(), {}), True),
     "a challenge": (WhichParties(uuid4(), {}, ledger={"00": ""}, possession=[b"challenge"]), True),
@@ -72,7 +74,7 @@ LETTERS = {
 
 
 @pytest.mark.parametrize(("content", "is_handled"), LETTERS.values(), ids=LETTERS)
-def test_resting_worker_handles_only_urgent_letters(clock, monkeypatch, content, is_handled):
+def test_resting_worker_drops_only_letters_that_are_repeated_and_can_wait(clock, monkeypatch, content, is_handled):
     monkeypatch.setattr(delivery, "open_letter", Mock(return_value=Mock(content=content, is_timely=True)))
     monkeypatch.setattr(delivery, "_handle", handle := Mock())
     exchange_for(clock, 2)
