@@ -8,12 +8,13 @@ begun finishes, and an urgent move of one key overtakes a large request. A batch
 plan goes to the back until no plan has stalled for a while.
 
 The keys of a move's batch run in step, so a vertex that is too slow for the batch fails all of them. Each batch
-therefore has as many keys as the last one would have finished in half of `VERTEX_STORE_BY`.
+therefore has as many keys as the last one would have finished well before stalling. A batch that was reduced in this
+way still takes the slots of a full one, so that other moves don't bring the load back.
 """
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from django.conf import settings
 from django.db.models import Q
@@ -32,6 +33,7 @@ ASKS_WITHIN = 300.0
 FIRST_PAUSE, QUEUED_PAUSE = 5, 150  # between the steps of the first queued plan, and of the others
 FORGOTTEN_AFTER = 2 * QUEUED_PAUSE  # after it, a stall or a queued plan that takes no steps no longer counts
 CHECKED_WITHIN = 30  # the time for which the check of a full plan delays the next plan
+_AIM = 0.75  # the part of its slots' time that a batch should need
 _PACED = ("move", "kit")
 
 
@@ -63,9 +65,13 @@ def _slot_time() -> timedelta:
     return timedelta(seconds=settings.VERTEX_STORE_BY / 2)
 
 
-def _next_batch_limit(plan: Plan, duration: timedelta) -> int:
-    """Return the size of a move's next batch. It at most doubles, because the last one may have failed early."""
-    return max(1, int(batch_size(plan) * _slot_time() / max(duration, _slot_time() / 2)))
+def _next_batch_limit(state: PlanState, began_at: datetime) -> int:
+    """Return the size of a move's next batch. A failure at least halves it, because a peer may time out earlier."""
+    tried = [key for key in state.keys if key.row.tried_at is not None and key.row.tried_at >= began_at]
+    has_failed = any(key.row.error and not key.seen.never_met for key in tried)
+    most = batch_size(state.plan) // 2 if has_failed else 2 * batch_size(state.plan)
+    duration = max(state.now - began_at, timedelta(seconds=1))
+    return max(1, min(most, int(len(tried) * _AIM * _slot_time() / duration)))
 
 
 @contextmanager
@@ -76,7 +82,7 @@ def accounted(state: PlanState) -> Iterator[None]:
     plan.slots = min(held, len(state.in_stage(*IN_PROTOCOL)))
     if not plan.slots and plan.slots_until is not None:
         if held and plan.kind == "move":
-            plan.batch_limit = _next_batch_limit(plan, state.now - (plan.slots_until - _slot_time()))
+            plan.batch_limit = _next_batch_limit(state, plan.slots_until - _slot_time())
         if state.now < plan.slots_until:
             plan.slots_until = None
     yield
@@ -102,9 +108,10 @@ def take_slots(state: PlanState, number: int) -> bool:
     rivals = _rivals(state)
     queue = _queue(state, [plan, *rivals])
     ahead = queue[: queue.index(plan)]
-    taken = sum(other.slots for other in (plan, *rivals) if other.slots_until and state.now < other.slots_until)
-    spare = settings.VERTEX_MOVE_CONCURRENCY - taken - number
-    if spare < sum(min(other.queued_keys, batch_size(other)) for other in ahead):
+    running = [other for other in (plan, *rivals) if other.slots_until and state.now < other.slots_until]
+    taken = sum(other.slots * slowness(other) for other in running)
+    spare = settings.VERTEX_MOVE_CONCURRENCY - taken - number * slowness(plan)
+    if spare < sum(min(other.queued_keys, batch_size(other)) * slowness(other) for other in ahead):
         state.queue_pause = queued_pause() if ahead else min(ASKS_WITHIN, FIRST_PAUSE * settings.VERTEX_SWEEP)
         if spare >= 0:
             waking.wake_reliably(ahead[0].id)

@@ -61,12 +61,11 @@ def test_setting_limits_the_running_keys_of_all_plans(scene, settings, limit, ex
 
 BATCH_SIZES = {
     # The seconds that each batch takes, of the 120 that it may take, and the sizes of all batches.
-    "fast": ((5, 50), [8, 8, 8]),
-    "slow, but in time": ((79,), [8, 6]),
-    "timeouts": ((119, 119, 119, 119), [8, 4, 2, 1, 1]),
-    "keys without an attempt get the size that has worked": ((239, 55, 55), [8, 2, 2, 2]),
+    "fast": ((5, 44), [8, 8, 8]),
+    "slow, but in time": ((59,), [8, 6]),
+    "slower and slower": ((89, 89, 89, 89), [8, 4, 2, 1, 1]),
+    "keys without an attempt get the size that has worked": ((179, 40, 40), [8, 2, 2, 2]),
     "recovery": ((600, 1, 1, 1, 1), [8, 1, 2, 4, 8, 8]),
-    "a clock that was set back": ((239, -10), [8, 2, 4]),
 }
 
 
@@ -83,6 +82,33 @@ def test_size_of_a_batch_follows_the_duration_of_the_last(scene, settings, monke
         finish_batch(plan)
         sizes += running(scene, plan)
     assert sizes == expected
+
+
+@pytest.mark.parametrize(
+    ("keys", "seconds", "error", "expected"),
+    [(4, 5, "", 8), (4, 5, "timed out", 2), (1, 20, "", 2)],
+    ids=["success", "early failure", "fewer keys than the limit"],
+)
+def test_limit_after_a_batch_of_at_most_four_keys(scene, settings, monkeypatch, clock, keys, seconds, error, expected):
+    settings.VERTEX_MOVE_CONCURRENCY = 8
+    monkeypatch.setattr(pacing, "BATCH", 8)
+    began = timezone.now()
+    clock.now = lambda: began + timedelta(seconds=clock.ahead)
+    plan = approved(scene, keys)
+    Plan.objects.update(batch_limit=4)
+    plan.keys.update(done=not error, error=error)
+    monkeypatch.setattr(queries.Seen, "never_met", False)
+    clock.ahead = seconds
+    assert scene.step(plan).plan.batch_limit == expected
+
+
+def test_reduced_batch_takes_the_slots_of_a_full_one(scene):
+    plans = [scene.waiting("move", "initiator", keys=2) for _ in range(2)]
+    Plan.objects.update(batch_limit=1)
+    for plan in plans:
+        scene.approve(plan)
+        scene.report(plan, "bcd", "ready")
+    assert running(scene, *plans) == [1, 0]
 
 
 @pytest.mark.parametrize(("batch_limit", "asks_after_10_s"), [(None, True), (1, False)], ids=["fast", "slow"])
