@@ -29,7 +29,8 @@ class VerboseCluster(Cluster):
 
 
 def own_lines(modules):
-    paths = (Path(CHECKOUT, *module.split(".")) for module in modules)
+    """Return the product's lines in these modules. Only workers in tests load the watcher in `tests.locks`."""
+    paths = (Path(CHECKOUT, *module.split(".")) for module in modules if not module.startswith("tests"))
     files = (file for path in paths for file in (path.with_suffix(".py"), path / "__init__.py") if file.is_file())
     return sum(len(file.read_bytes().splitlines()) for file in files)
 
