@@ -24,7 +24,7 @@ pytestmark = pytest.mark.check  # `make test` must pass without the git history
 LAST_RELEASE = "0ade1e86"
 # A regular expression for the start of each reported line, and the reason for the break.
 BREAKS = {}
-# The manual mentions these flags of curl, Compose, SOPS, Foundry and other programs.
+# The manual mentions these flags of curl, Compose, SOPS, Foundry, the benchmarks and other programs.
 FOREIGN_FLAGS = {
     "--azure-kv",
     "--cacert",
@@ -32,6 +32,7 @@ FOREIGN_FLAGS = {
     "--force-recreate",
     "--gcp-kms",
     "--nonce",
+    "--only",
     "--regtest",
     "--sender",
 }
@@ -172,7 +173,7 @@ def test_commands_and_flags_remain(release, capsys, monkeypatch):
         if (words or program != "vertex") and not f"{program} {rest}".startswith(NOT_COMMANDS):
             key = program.replace("vc", "vertex-client"), words
             documented.setdefault(key, set()).update(FLAG.findall(rest))
-    assert "--absent" in documented["vertex-client", ("reshare",)]
+    assert "--approve" in documented["vertex-client", ("reshare",)]
 
     def flags(program, words):
         with pytest.raises(SystemExit) as ended:
