@@ -50,9 +50,10 @@ class Companies(Installation):
             peers.call(self.vertex(name), f"POST /decisions/{decision_id}/approve", {})
 
     def approve_reshares(self):
-        """Approve the reshares in rooms that wait for the operators of an upgraded vertex."""
+        """Approve the reshares in rooms that wait for a vertex's operators."""
         for vertex in self.vertices:
-            for decision in peers.listed(vertex, "/decisions?kind=reshare&state=proposed") if vertex.upgraded else ():
+            asks = vertex.upgraded or self.release.asks_before_dealing
+            for decision in peers.listed(vertex, "/decisions?kind=reshare&state=proposed") if asks else ():
                 self.approve(vertex.name, decision["decision_id"])
 
     def open_decisions(self, name, kind, subject=None):

@@ -91,6 +91,9 @@ class Ledgers:
             for file, status in (("old-key.jsonl", 0), ("old-all.jsonl", 1)):
                 old_status, verdict = self._verify(file, self.installation.old.command)
                 new_status, findings = self._verify(file, python)
+                if self.installation.release.has_strict_proofs:
+                    same((old_status, new_status, findings), (1, 1, verdict))
+                    continue
                 same((old_status, new_status), (status, 1))  # without cards, only the old release returns 0
                 # The release's receipts rule out no copies of keystores, so only the verdict's first part remains.
                 contains(findings, verdict.partition("\n")[0].partition(", and all their")[0])

@@ -6,7 +6,7 @@ from cluster.vertex import WORKER
 from tests.upgrade.checks import same, until
 from tests.upgrade.rooms import assert_replaced, begin_reshare, confirm, new_key, reshare_with
 from tests.vertices.operators import approval_at
-from tests.vertices.outside import key_state, reshare_of, reshared, room, sign, vote
+from tests.vertices.outside import approve_reshare, key_state, renewed, reshare_of, reshared, room, sign, vote
 
 
 class OpenReshares:
@@ -15,19 +15,24 @@ class OpenReshares:
     def __init__(self, installation, check):
         self.installation, self.check = installation, check
         self.holds = installation.release.holds_confirmations
+        self.asks = installation.release.asks_before_dealing
+        self.approve = approval_at(installation) if self.asks else approve_reshare
 
     def fill(self):
         self.waiting, self.begun, self.held, self.withdrawn = (new_key(self.installation, "ac") for _ in range(4))
         if self.holds:
-            self.held_new, self.withdrawn_new = reshared(self.held, 2), reshared(self.withdrawn, 2)
+            self.held_new = reshared(self.held, 2, approve=self.approve)
+            self.withdrawn_new = reshared(self.withdrawn, 2, approve=self.approve)
             until(lambda: [reshare_of(old[0])["stored"] for old in (self.held, self.withdrawn)], [2, 2])
             with self.check("a and b reject a reshare of three holders, which leaves its new shares parked"):
                 self.rejected = new_key(self.installation, "abc")
-                self.parked = reshared(self.rejected, 2)
+                self.parked = reshared(self.rejected, 2, approve=self.approve)
                 until(lambda: [reshare_of(party)["stored"] for party in self.rejected], [3] * 3)
                 for party in self.rejected[:2]:
                     vote(party, "abort")
                 until(lambda: [key_state(party, party.key_id) for party in self.parked], ["parked"] * 3)
+        for old in self.waiting, self.begun:
+            self.approve(old, old, 2)
         self.installation.vertex("c").kill(WORKER)
         if self.holds:
             with self.check("two confirmations of a are held, because c sends no proofs"):
@@ -61,6 +66,25 @@ class OpenReshares:
             with self.check("c joins the earlier abort, so the parked shares are destroyed, and the old ones sign"):
                 until(lambda: [key_state(party, party.key_id) for party in self.parked], ["discarded"] * 3)
                 sign(self.rejected[1:])
+        if self.asks:
+            self._continue_approved()
+        else:
+            self._repeat_unapproved()
+
+    def _continue_approved(self):
+        with self.check("c enters the room in which a has waited, and the reshare completes"):
+            self._complete(self.waiting, [self.waiting_at_a, begin_reshare(self.waiting[1], self.waiting, self.room)])
+        with self.check("the reshare that had begun completes"):
+            self._complete(self.begun, self.begun_at)
+
+    def _complete(self, old, operations):
+        ended = [operation.wait() for operation in operations]
+        same([each["error"] for each in ended], [None] * 2)
+        new = renewed(old, [each["result"]["key_id"] for each in ended])
+        confirm(old[0], new[0])
+        assert_replaced(old, new)
+
+    def _repeat_unapproved(self):
         with self.check("c enters the room in which a has waited, but a doesn't deal without its operators"):
             approval_at(self.installation)(self.waiting[1:], self.waiting, 2)
             at_c = begin_reshare(self.waiting[1], self.waiting, self.room)

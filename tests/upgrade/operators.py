@@ -63,7 +63,9 @@ class Operators:
             if self.release.seals:
                 with self.check("the old proof of a move verifies"):
                     verdict = self.installation.manage("a", "verify_moves", self.folder / "proof", status=1)  # no cards
-                    contains(verdict, "1 of 1 keys have moved, but erased shares MAY SURVIVE")
+                    is_strict = self.release.has_strict_proofs
+                    shares = "and all their old shares are erased" if is_strict else "but erased shares MAY SURVIVE"
+                    contains(verdict, f"1 of 1 keys have moved, {shares}")
 
         in_parallel(verify_log, verify_files)
 

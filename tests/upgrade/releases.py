@@ -20,6 +20,8 @@ class Release:
     * `states_callers`: whether its plans have each vertex's callers, which today's decisions show.
     * `holds_confirmations`: whether it asks the new holders for proofs before it votes.
     * `asks_about_backups_later`: whether its console leaves the statement about backups to a decision of its own.
+    * `asks_before_dealing`: whether its operators must approve a reshare in a room.
+    * `has_strict_proofs`: whether its receipts rule out copies of keystores, and its verifier needs cards.
     * `unlocked`: packages that it needs although its requirements.lock lacks them, as lines of that file.
     """
 
@@ -34,10 +36,13 @@ class Release:
     states_callers: bool = True
     holds_confirmations: bool = True
     asks_about_backups_later: bool = True
+    asks_before_dealing: bool = True
+    has_strict_proofs: bool = True
     unlocked: str = ""
 
 
-_BEFORE_0_6 = {"holds_confirmations": False}
+_BEFORE_0_8 = {"asks_before_dealing": False, "has_strict_proofs": False}
+_BEFORE_0_6 = _BEFORE_0_8 | {"holds_confirmations": False}
 _BEFORE_0_4 = _BEFORE_0_6 | {"asks_about_backups_later": False}
 _BEFORE_0_3 = _BEFORE_0_4 | {"has_ledger": False, "states_callers": False}
 RELEASES = (
@@ -61,8 +66,8 @@ RELEASES = (
     Release("5fced2a8", **_BEFORE_0_4),  # 0.3.0
     Release("828711d7", **_BEFORE_0_6),  # 0.4.0
     Release("2caa21e6", **_BEFORE_0_6),  # 0.5.0
-    Release("6f49ea23"),  # 0.6.0
-    Release("88b939e2"),  # 0.7.0
+    Release("6f49ea23", **_BEFORE_0_8),  # 0.6.0
+    Release("88b939e2", **_BEFORE_0_8),  # 0.7.0
     Release("0ade1e86"),  # 0.8.0
 )
 

@@ -46,7 +46,7 @@ class Program:
     def run(self, *steps):
         """Run steps of the program, such as `keys.fill`. They print their own checks.
 
-        Meanwhile, the operators of upgraded vertices approve its reshares.
+        Meanwhile, the operators approve its reshares.
         """
         (self.folder / "setup.json").write_text(json.dumps(self.setup))
         command = [self.python, "-m", "tests.upgrade.program", *steps]

@@ -1,4 +1,4 @@
-"""The upgrade from each release, and from the last one also one vertex at a time."""
+"""The upgrade from each release, and from 0.7.0, with which reshares are refused, also one vertex at a time."""
 
 import re
 import subprocess
@@ -22,8 +22,10 @@ def test_data_of_a_release_opens_whole_after_the_upgrade(release, tmp_path):
     assert_upgrade_works(release, tmp_path, one_by_one=False)
 
 
-@pytest.mark.parametrize("release", RELEASES[-1:], ids=lambda release: release.commit)
-def test_last_release_works_beside_this_one_until_all_have_upgraded(release, tmp_path):
+@pytest.mark.parametrize(
+    "release", [each for each in RELEASES if each.commit == "88b939e2"], ids=lambda release: release.commit
+)
+def test_outdated_release_works_beside_this_one_until_all_have_upgraded(release, tmp_path):
     assert_upgrade_works(release, tmp_path, one_by_one=True)
 
 

@@ -18,7 +18,7 @@ def fill(world):
         kept.webhook = world["a"].create_webhook(f"http://{world.setup['webhook_host']}/hooks", ["deletion.erased"])
         world.hand_over("webhook_secret", kept.webhook.secret)
     with world.check("a reshare in which a replaces b waits for the operators of c"):
-        kept.proposed = world.quorum.reshare(world.quorum.keygen("ed25519", 2, ["b", "c"]), ["a", "c"], 2)
+        kept.proposed = world.reshare(world.quorum.keygen("ed25519", 2, ["b", "c"]), ["a", "c"])
         until(lambda: world["c"].reshare(kept.proposed.rid).stored, 2)
         world.hand_over("reshare_id", world["c"].reshare(kept.proposed.rid).reshare_id)
     if world.dialect.moves:
