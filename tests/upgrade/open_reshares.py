@@ -24,13 +24,14 @@ class OpenReshares:
             self.held_new = reshared(self.held, 2, approve=self.approve)
             self.withdrawn_new = reshared(self.withdrawn, 2, approve=self.approve)
             until(lambda: [reshare_of(old[0])["stored"] for old in (self.held, self.withdrawn)], [2, 2])
-            with self.check("a and b reject a reshare of three holders, which leaves its new shares parked"):
+            with self.check("a and b reject a reshare of three holders, which sets its new shares aside"):
                 self.rejected = new_key(self.installation, "abc")
                 self.parked = reshared(self.rejected, 2, approve=self.approve)
                 until(lambda: [reshare_of(party)["stored"] for party in self.rejected], [3] * 3)
                 for party in self.rejected[:2]:
                     vote(party, "abort")
-                until(lambda: [key_state(party, party.key_id) for party in self.parked], ["parked"] * 3)
+                state = "discarded" if self.asks else "parked"  # newer releases destroy them without the third vote
+                until(lambda: [key_state(party, party.key_id) for party in self.parked], [state] * 3)
         for old in self.waiting, self.begun:
             self.approve(old, old, 2)
         self.installation.vertex("c").kill(WORKER)
