@@ -16,7 +16,7 @@ than losing receipts.
 
 import time
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
@@ -55,6 +55,7 @@ class ExchangeResult:
     notices: list[FailureNotice] = field(default_factory=list)
     entries: list[bytes] = field(default_factory=list)  # messages for the ledger, not verified yet
     has_reports: bool = False  # whether reports about shares were stored that may change the key
+    is_cut_short: bool = False  # whether messages have ended the wait early, so that the relay expects another request
 
     def __add__(self, other: "ExchangeResult") -> "ExchangeResult":
         """Join the results of two relays."""
@@ -65,6 +66,7 @@ class ExchangeResult:
             self.notices + other.notices,
             list(dict.fromkeys(self.entries + other.entries)),
             self.has_reports or other.has_reports,
+            self.is_cut_short or other.is_cut_short,
         )
 
 
@@ -76,7 +78,9 @@ def keep_last_round(session: ProtocolSession, messages: list[Message]) -> None:
     session.params["last_round"] = msgspec.to_builtins(messages)
 
 
-def exchange_receipts(session: ProtocolSession, lease: Lease, *, wait: float, settled: bool = False) -> ExchangeResult:
+def exchange_receipts(
+    session: ProtocolSession, lease: Lease, *, wait: float, settled: bool = False, is_resumed: bool = False
+) -> ExchangeResult:
     """Post the stored receipts that the room lacks, and store the other parties' valid new receipts.
 
     If ``settled`` is true, also post that this party no longer needs the room. Then wait up to ``wait`` seconds until
@@ -84,7 +88,8 @@ def exchange_receipts(session: ProtocolSession, lease: Lease, *, wait: float, se
     after each of them.
 
     If the relay fails or has no new receipts, do the same at the further relays, without waiting. If there is none and
-    the relay has lost the room, only create the room again. The next call then posts everything.
+    the relay has lost the room, only create the room again. The next call then posts everything. A call that only
+    resumes a wait (``is_resumed``) turns to the further relays only after a failure.
     """
     party = bytes(session.share.identity.public).hex()
     signers = replayed_handler_of(session).expected_receipts(session)
@@ -99,7 +104,7 @@ def exchange_receipts(session: ProtocolSession, lease: Lease, *, wait: float, se
     connection.close()
     try:
         failover.check_relay(session)
-        answer = _post_and_read(session, party, outgoing, stored, wait=wait, settled=settled)
+        answer, is_cut_short = _post_and_read(session, party, outgoing, stored, wait=wait, settled=settled)
     except (RelayRefused, RelayUnavailable) as error:
         if (first := next(further, None)) is None:
             if not is_unknown_room(error):
@@ -108,11 +113,11 @@ def exchange_receipts(session: ProtocolSession, lease: Lease, *, wait: float, se
             lease.update(cursor="", posted=[])
             session.cursor, session.posted = "", []
             return ExchangeResult([], [])
-        (url, answer), posted = first, all_posted
+        (url, answer), posted, is_cut_short = first, all_posted, False
         failover.move(session, lease, url)
-    result = take(session.relay, answer, posted)
+    result = replace(take(session.relay, answer, posted), is_cut_short=is_cut_short)
     # Go on even if all parties seem to have settled, because a relay can forge that message.
-    while not (result.receipts or result.unfinished):
+    while not (result.receipts or result.unfinished or is_resumed):
         if (found := next(further, None)) is None:
             break
         result += take(*found, all_posted)
@@ -158,8 +163,8 @@ def _take_answer(
         lease.renew()
         if (may_change_key := replayed_handler_of(session).receive_report(session, entry)) is not None:
             reports[entry] = may_change_key
-    store = partial(_store_answer, session, lease, answer, signers, stored, posted, is_own=url == session.relay)
-    new, changes = together(commit_all, store)
+    store = partial(_store_answer, session, lease, answer, signers, stored, posted)
+    new, changes = together(commit_all, partial(store, is_own=url == session.relay, has_reports=any(reports.values())))
     vars(session).update(changes)
     unfinished = url == session.relay and not posted >= stored.keys()
     if new and url != session.relay:
@@ -181,10 +186,12 @@ def _store_answer(
     posted: set[str],
     *,
     is_own: bool,
+    has_reports: bool,
 ) -> tuple[list[bytes], dict[str, Any]]:
     """Store the valid new receipts in a relay's answer. Return them, and the new values of the session's fields.
 
     `is_own`: whether that relay is the session's. Nothing is remembered about the room at a further one.
+    `has_reports`: whether the answer had reports that may change the key.
     """
     named = [
         (_receipt_name(message.body), message) for message in answer.messages if message.session.startswith(RECEIPT)
@@ -200,8 +207,8 @@ def _store_answer(
     if SETTLED in stored and session.params.get("last_round"):  # no party needs it after the outcome
         fields["params"] = session.params | {"last_round": []}
     if any(getattr(session, name) != value for name, value in fields.items()):
-        # After new receipts, the worker reads the orders and the room again. That covers all reasons to wake it.
-        fields |= {"woken": False} if new else {}
+        # After such news, the worker reads the orders and the room again. That covers all reasons to wake it.
+        fields |= {"woken": False} if new or has_reports else {}
         lease.extend(**fields, poll_at=None)
     return new, fields
 
@@ -214,11 +221,13 @@ def _post_and_read(
     *,
     wait: float,
     settled: bool,
-) -> Exchanged:
+) -> tuple[Exchanged, bool]:
     """Post messages, and read the other parties' until enough of them are new, but at most ``wait`` seconds.
 
     The relay can't count the new ones, because parties repeat each other's receipts. A new message for the ledger ends
     the wait, because it may be a challenge for which another party's vote waits.
+
+    Also return `ExchangeResult.is_cut_short`.
     """
 
     def count_new() -> int:
@@ -236,8 +245,9 @@ def _post_and_read(
         answer = exchange(session, outgoing, after=cursor, wait=left, want=max(1, wanted - count_new()))
         read += answer.messages
         has_entry = any(message.session.startswith(LEDGER) and message.session not in stored for message in read)
-        if not (answer.messages and left) or has_entry or count_new() >= wanted or len(read) > MAX_OUTGOING:
-            return Exchanged(tuple(read), answer.cursor, answer.refused)
+        is_over = not (answer.messages and left) or (settled and count_new() >= wanted)
+        if is_over or has_entry or count_new() >= wanted or len(read) > MAX_OUTGOING:
+            return Exchanged(tuple(read), answer.cursor, answer.refused), not is_over
         outgoing, cursor = [], answer.cursor
 
 

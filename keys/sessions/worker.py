@@ -1,5 +1,6 @@
 """The functions by which a worker claims a session and runs it until the session ends or has to wait."""
 
+import time
 from collections import defaultdict
 from contextlib import nullcontext, suppress
 from datetime import timedelta
@@ -25,7 +26,7 @@ from keys.sessions.handler import Handler, OneShotHandler, ReplayedHandler, hand
 from keys.sessions.lease import Lease, LeaseLost, claim, load_session
 from keys.sessions.move_batches import hurry, member_of
 from keys.sessions.protocol_errors import EXPECTED, TRANSIENT_ERRORS, api_error, cause_of
-from keys.sessions.receipt_exchange import SETTLED, exchange_receipts
+from keys.sessions.receipt_exchange import SETTLED, ExchangeResult, exchange_receipts
 from keys.sessions.replay import ReplayedRunner
 from keys.sessions.rooms import JOIN_WAIT, join
 from keys.sessions.runner import NotAllJoined, OneShotRunner, Parked
@@ -292,11 +293,23 @@ def _exchange(session: ProtocolSession, handler: ReplayedHandler, lease: Lease, 
     Raises Parked if the relay fails.
     """
     # A decision can't end a wait at the relay, and a lone proof may not. Both wake a parked session at once.
-    wait = 0.0 if session.parks_at_once else SETTLE_WAIT
-    try:
-        exchanged = exchange_receipts(session, lease, wait=wait, settled=settled)
-    except (RelayRefused, RelayUnavailable) as error:
-        raise Parked from error
+    until = time.monotonic() + (0.0 if session.parks_at_once else SETTLE_WAIT)
+    is_resumed = False
+    while True:
+        wait = max(0.0, until - time.monotonic())
+        try:
+            exchanged = exchange_receipts(session, lease, wait=wait, settled=settled, is_resumed=is_resumed)
+        except (RelayRefused, RelayUnavailable) as error:
+            raise Parked from error
+        has_news = _hand_over(exchanged, session, handler, lease)
+        # The relay sends no notification before the end of a wait, so a session that parked sooner would miss messages.
+        if has_news or not exchanged.is_cut_short:
+            return has_news
+        is_resumed = True
+
+
+def _hand_over(exchanged: ExchangeResult, session: ProtocolSession, handler: ReplayedHandler, lease: Lease) -> bool:
+    """Give the handler the messages that an exchange has not stored. Return whether the key must be updated."""
     new = [handler.receive_statement(session, statement) for statement in exchanged.statements]
     for message in exchanged.entries:
         lease.renew()
