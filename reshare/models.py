@@ -153,7 +153,7 @@ class Reshare(models.Model):
     reached = models.JSONField(default=list, db_default=[])
     outside = models.JSONField(default=list, db_default=[])  # those (hex) whose letters say that they lack the room
     receipts_passed_on = models.PositiveIntegerField(default=0, db_default=0)  # reshare.engine.outside_room
-    # The number of receipts that the status covers, once the attempt is aborted (`Snapshot.closed`).
+    # The number of receipts that the status covers, while the attempt waits for votes or is aborted.
     receipts_applied = models.PositiveIntegerField(default=0, db_default=0)
     created_at = models.DateTimeField(auto_now_add=True)
     committed_at = models.DateTimeField(null=True)

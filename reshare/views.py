@@ -220,6 +220,12 @@ class Reshares(ApiView):
         return paged(request, rows, selectors.reshare_line, serializer=ResharePageSerializer, **kept)
 
 
+def _reshare_response(request: Request, name: str) -> Response:
+    """Read a reshare with its related rows, and describe it."""
+    row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name)
+    return Response(selectors.reshare_detail(row, with_reasons=principal_in(request).user is None))
+
+
 class ReshareView(ApiView):
     """GET /reshares/{id}"""
 
@@ -230,8 +236,7 @@ class ReshareView(ApiView):
 
         The response shows which parties have stored, voted and deleted, and what is still needed.
         """
-        row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name)
-        return Response(selectors.reshare_detail(row, with_reasons=principal_in(request).user is None))
+        return _reshare_response(request, name)
 
 
 class ConfirmDeletion(OperatorDecision):
@@ -248,8 +253,7 @@ class ConfirmDeletion(OperatorDecision):
             check_exports_destroyed(deletion.statement, fields)
         answer = operator_answer(request, fields, acknowledged=fields["exports_destroyed"])
         audit.decide(kind=audit.DeleteShare.name, subject=str(deletion.id), answer=answer)
-        row.refresh_from_db()
-        return Response(selectors.reshare_detail(row, with_reasons=principal_in(request).user is None))
+        return _reshare_response(request, str(row.id))
 
 
 class AbortView(OperatorDecision):
@@ -264,8 +268,7 @@ class AbortView(OperatorDecision):
         """
         row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name)
         attempt_orders.abort(row=row, answer=operator_answer(request, valid(VoteSerializer, request.data)))
-        row.refresh_from_db()
-        return Response(selectors.reshare_detail(row, with_reasons=principal_in(request).user is None))
+        return _reshare_response(request, str(row.id))
 
 
 class Decide(OperatorDecision):
@@ -290,8 +293,7 @@ class Decide(OperatorDecision):
         row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name, decision=self.decision)
         fields = valid(DecisionSerializer, request.data)
         audit.decide(kind=self.decision, subject=str(row.id), answer=operator_answer(request, fields))
-        row.refresh_from_db()
-        return Response(selectors.reshare_detail(row, with_reasons=principal_in(request).user is None))
+        return _reshare_response(request, str(row.id))
 
 
 class WaiveView(OperatorDecision):
@@ -310,8 +312,7 @@ class WaiveView(OperatorDecision):
         fields = valid(WaiverSerializer, request.data)
         answer = operator_answer(request, fields, acknowledged=fields["checked_with_holders"])
         audit.decide(kind=Waive.name, subject=str(row.id), answer=answer)
-        row.refresh_from_db()
-        return Response(selectors.reshare_detail(row, with_reasons=principal_in(request).user is None))
+        return _reshare_response(request, str(row.id))
 
 
 class OverrideView(OperatorDecision):
@@ -330,8 +331,7 @@ class OverrideView(OperatorDecision):
         fields = valid(OverrideSerializer, request.data)
         answer = operator_answer(request, fields, acknowledged=fields["accept_key_loss"])
         audit.decide(kind=Override.name, subject=str(row.id), answer=answer)
-        row.refresh_from_db()
-        return Response(selectors.reshare_detail(row, with_reasons=principal_in(request).user is None))
+        return _reshare_response(request, str(row.id))
 
 
 class Receipts(ApiView):

@@ -141,6 +141,7 @@ class ProtocolSession(models.Model):
     awaited = 0
     parks_at_once = False  # whether the key may wait for a decision or a proof instead of receipts. Not stored either.
     outgoing: Sequence[bytes] = ()  # challenges and proofs of possession for the room. Not stored either.
+    signers: dict[bytes, set[str]] | None = None  # `expected_receipts`, if a worker has read them. Not stored either.
     deadline_at: datetime | None = None  # the key's next deadline, at which to poll. Not stored either.
     has_losses = False  # whether a party is recorded as lost, so that the room may never settle. Not stored either.
 

@@ -42,7 +42,7 @@ def signer_of(receipt: Receipt) -> str | None:
 def _verified_signer(receipt: Receipt) -> str | None:
     try:
         public, signature = msgspec.convert(receipt.body.get(FIELD), tuple[bytes, bytes])
-        return _verified_digits(public, signature, _message(receipt))
+        return verified_digits(public, signature, _message(receipt))
     except (msgspec.MsgspecError, TypeError, ValueError, OverflowError, RecursionError, InvalidSignature):
         return None
 
@@ -54,8 +54,11 @@ def _message(receipt: Receipt) -> bytes:
 
 
 @lru_cache(maxsize=4096)
-def _verified_digits(public: bytes, signature: bytes, message: bytes) -> str:
-    """Cached, because every snapshot of an attempt has the same receipts."""
+def verified_digits(public: bytes, signature: bytes, message: bytes) -> str:
+    """Return the digits of the vertex with this key. Raise ValueError or InvalidSignature unless it has signed.
+
+    Cached, because every snapshot of an attempt has the same receipts.
+    """
     key = ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), public)
     key.verify(signature, message, ec.ECDSA(SHA256()))
     return digits_of(key.public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode())

@@ -109,7 +109,7 @@ def _read(keys: list[_KeyProgress]) -> None:
     for key, snapshot in zip(keys, take_snapshots([key.share for key in keys]), strict=True):
         key.snapshot = snapshot
         # Name a joiner before its STORED lets anybody confirm, so that no page warns about a peer.
-        if (signers := new_holders_vertices(snapshot)) != key.signers:
+        if (signers := new_holders_vertices(snapshot)) and signers != key.signers:
             peer_names.learn_signers(signers)
             key.signers = signers
 

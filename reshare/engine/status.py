@@ -1,5 +1,6 @@
 """Status of each reshare attempt, as people see it: state, times, alarms and deletion table."""
 
+from collections.abc import Mapping
 from typing import Any
 
 import structlog
@@ -15,7 +16,7 @@ from reshare.engine.losses import Losses, losses_of, report_change
 from reshare.engine.snapshot import Snapshot
 from reshare.engine.suspension import update_suspension
 from reshare.engine.unsigned_receipts import awaits_agreement, expected_in, unsigned_parties
-from reshare.history.events import record_steps, unlogged_steps
+from reshare.history.events import NewSteps, record_steps, unlogged_steps
 from reshare.models import Reshare
 from reshare.orders import attempt_orders, moves
 from reshare.rule.facts import conflicts
@@ -156,7 +157,8 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
         if row.erased_at is None and row.old_share is not None and row.old_share.erased_at is not None:
             changes["erased_at"] = row.old_share.erased_at
         known = sum(1 for receipt in snapshot.signed if receipt.subject == row.rid)
-        if state == State.ABORTED and known != row.receipts_applied:
+        is_voting = state == State.VOTING and _depends_only_on_receipts(attempt, snapshot.view)
+        if (is_voting or state == State.ABORTED) and known != row.receipts_applied:
             changes["receipts_applied"] = known
         signers = expected_in(row, snapshot)
         if (unsigned := unsigned_parties(row, snapshot, signers)) != row.unsigned:
@@ -169,32 +171,55 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
         steps = unlogged_steps(row, snapshot, signers)
         if steps.markers:
             changes["logged_steps"] = [*row.logged_steps, *steps.markers]
-        with transaction.atomic(savepoint=False), audit.recorded_last():
-            if attempt.digest is not None:
-                deletions.update_from_receipts(row, attempt, snapshot.view)
-            if changes:
-                queries.update_attempt_later(row, changes)
-            update_holdings(row, state, alarms, snapshot, signers)
-            record_steps(row, steps)
-            if "state" in changes:
-                webhook_events.state_changed(row, state)
-            if "state" in changes and state != State.COMMITTED:  # `record_steps` has recorded the commit
-                data: dict[str, Any] = {"rid": row.attempt, "gid": snapshot.view.gid.hex()}
-                audit.record(action=f"reshare.{state}", actor="system", subject=str(row.id), data=data)
-            if "lost_at" in changes:
-                report_change(row, state, is_lost=losses.is_final)
-            if "alarms" in changes:
-                log.error("alarms", reshare=str(row.id), standing=alarms, before=row.alarms)
-                data = {"rid": row.attempt, "standing": alarms, "before": row.alarms}
-                data |= {"unsigned": unsigned} if unsigned else {}
-                audit.record(action="reshare.alarms", actor="system", subject=str(row.id), data=data)
-        for field, value in changes.items():
-            setattr(row, field, value)
+        if changes or not is_voting:  # most passes during a vote bring only proofs, which change no status
+            _store_status(row, attempt, snapshot, changes, signers, steps)
         if state == State.ABORTED and not reached["ended_at"]:
             _update_end_of_abort(row, snapshot)
         if awaits_decision(row, snapshot.view) or (row.old_share and has_ended and row.moved_id is not None):
             waiting.append(row)
     return waiting
+
+
+def _depends_only_on_receipts(attempt: Attempt, view: View) -> bool:
+    """Return whether only a receipt or an alarm can change the deletion table and holdings of an undecided attempt.
+
+    This party's own vote to abort counts from the journal, even if its receipt can't be signed.
+    """
+    vote = view.acceptor.vote(attempt.rid)
+    return attempt.rid in view.facts.stored and (vote is None or vote.kind != Kind.ABORTED)
+
+
+def _store_status(
+    row: Reshare,
+    attempt: Attempt,
+    snapshot: Snapshot,
+    changes: dict[str, Any],
+    signers: Mapping[bytes, str],
+    steps: NewSteps,
+) -> None:
+    """Store the changes of an attempt's row with their events, and update its deletion table and holdings."""
+    state, alarms = changes.get("state", row.state), changes.get("alarms", row.alarms)
+    with transaction.atomic(savepoint=False), audit.recorded_last():
+        if attempt.digest is not None:
+            deletions.update_from_receipts(row, attempt, snapshot.view)
+        if changes:
+            queries.update_attempt_later(row, changes)
+        update_holdings(row, state, alarms, snapshot, signers)
+        record_steps(row, steps)
+        if "state" in changes:
+            webhook_events.state_changed(row, state)
+        if "state" in changes and state != State.COMMITTED:  # `record_steps` has recorded the commit
+            data: dict[str, Any] = {"rid": row.attempt, "gid": snapshot.view.gid.hex()}
+            audit.record(action=f"reshare.{state}", actor="system", subject=str(row.id), data=data)
+        if "lost_at" in changes:
+            report_change(row, state, is_lost=changes["lost_at"] is not None)
+        if "alarms" in changes:
+            log.error("alarms", reshare=str(row.id), standing=alarms, before=row.alarms)
+            data = {"rid": row.attempt, "standing": alarms, "before": row.alarms}
+            data |= {"unsigned": row.unsigned} if row.unsigned else {}
+            audit.record(action="reshare.alarms", actor="system", subject=str(row.id), data=data)
+    for field, value in changes.items():
+        setattr(row, field, value)
 
 
 def confirm_deletions(rows: list[Reshare]) -> list[Reshare]:

@@ -169,9 +169,9 @@ def _replaced_cards(attempt: UUID, began_at: datetime) -> dict[str, _Replacement
 def new_holders_vertices(snapshot: Snapshot) -> dict[bytes, str]:
     """Return the digits of the vertex that has stored each new share. Both it and the party sign that receipt.
 
-    Leave out moves and refreshes, whose holders have their names already.
+    Leave out moves and refreshes, whose holders have their names already, and attempts whose vote is over.
     """
-    rows = snapshot.rows.items()
+    rows = [(rid, row) for rid, row in snapshot.rows.items() if row.committed_at is None]
     new = {rid: row.new_parties for rid, row in rows if row.moved_id is None and row.new_parties != row.old_parties}
     stored = (receipt for receipt in snapshot.signed if receipt.kind == receipts.STORED)
     return first_signers(receipt for receipt in stored if receipt.party.hex() in new.get(receipt.subject, ()))

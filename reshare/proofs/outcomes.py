@@ -20,6 +20,7 @@ from msgspec import Meta, Struct
 
 from keys.cards.signed import digits_of
 from keys.receipts import signed as receipts
+from keys.receipts.signers import verified_digits
 from mpc.hashing import TH
 
 FIELD = "outcome"  # of a receipt's body
@@ -86,13 +87,10 @@ class VertexOutcome(Struct, frozen=True):
     signs_receipts: bool = False
 
     @property
-    def key(self) -> ec.EllipticCurvePublicKey:
-        return ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), self.vertex)
-
-    @property
     def digits(self) -> str:
         """The digits on the vertex's card."""
-        return digits_of(self.key.public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode())
+        key = ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), self.vertex)
+        return digits_of(key.public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode())
 
 
 def belongs_in(kind: str, *, joins: bool) -> bool:
@@ -117,7 +115,7 @@ def carried_by(receipt: receipts.Receipt) -> VertexOutcome | None:
     try:
         payload, signature = msgspec.convert(receipt.body[FIELD], tuple[bytes, bytes])
         outcome = msgspec.msgpack.decode(payload, type=VertexOutcome)
-        outcome.key.verify(signature, _message(receipt.party, receipt.subject, payload), ec.ECDSA(SHA256()))
+        verified_digits(outcome.vertex, signature, _message(receipt.party, receipt.subject, payload))
     except (msgspec.MsgspecError, ValueError, RecursionError, InvalidSignature) as error:
         raise BadOutcome from error
     return outcome

@@ -1,8 +1,9 @@
 """The protocol session of a reshare: the data stored between its rounds, and the exchange of receipts after them."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from datetime import timedelta
 from functools import partial
+from operator import attrgetter
 from typing import Any, ClassVar, cast
 from uuid import UUID
 
@@ -230,8 +231,7 @@ class ReshareHandler(ReplayedHandler):
         about them may contradict the receipts about this attempt.
         """
         row = _known_row(session)
-        others = queries.other_attempts_of(row)
-        return {bytes(attempt.rid or b""): {*attempt.old_parties, *attempt.new_parties} for attempt in [row, *others]}
+        return session.signers or _parties_by_attempt(row, queries.other_attempts_of(row))
 
     def store_other_receipts(self, session: ProtocolSession, verified: Mapping[bytes, receipts.Receipt]) -> list[bytes]:
         return other_attempts.store_promises(session.reshare, verified)
@@ -310,8 +310,15 @@ class ReshareHandler(ReplayedHandler):
             session.deadline_at = next_deadline(known, snapshot.now)
             row.state = known.state
             session.outgoing = snapshot.messages.get(rid, ())
+            session.signers = _parties_by_attempt(known, snapshot.rows.values())
         session.has_losses = snapshot.has_losses
         return known is not None and known.ended_at is not None
+
+
+def _parties_by_attempt(own: Reshare, attempts: Iterable[Reshare]) -> dict[bytes, set[str]]:
+    """Return the parties (hex) of each attempt by its `rid`: first the own attempt, and then the oldest."""
+    rows = [own, *sorted(attempts, key=attrgetter("created_at"))]
+    return {bytes(row.rid or b""): {*row.old_parties, *row.new_parties} for row in rows}
 
 
 def _announce_finished(move_ids: list[UUID]) -> list[None]:

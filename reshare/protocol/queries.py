@@ -53,8 +53,8 @@ def begun_attempts(identity_id: UUID, gid: bytes) -> list[Reshare]:
 
 
 def other_attempts_of(row: Reshare) -> list[Reshare]:
-    """Return the party's other attempts that have a `rid` and replace the same shares, the oldest first."""
-    same_shares = "identity_id = %s AND gid = %s AND rid IS NOT NULL AND id <> %s ORDER BY created_at"
+    """Return the party's other attempts that have a `rid` and replace the same shares."""
+    same_shares = "identity_id = %s AND gid = %s AND rid IS NOT NULL AND id <> %s"
     return select(Reshare, same_shares, [row.identity_id, row.gid, row.id])
 
 

@@ -1,13 +1,21 @@
 """The exchange of proofs repeats no work, and keeps no holder from answering."""
 
+from dataclasses import replace
+
 import pytest
 
-from keys.sessions import receipt_exchange, relay_health, services, worker
+from audit.models import Holding
+from keys.models import ProtocolSession
+from keys.models import Receipt as StoredReceipt
+from keys.sessions import failover, receipt_exchange, relay_health, services, worker
+from keys.sessions.handler import handler_of
 from keys.sessions.lease import claim
 from relay.client import RelayUnavailable
-from reshare.engine import executor
-from reshare.models import ShareReport
+from reshare.engine import deletions, executor, status
+from reshare.evidence import acceptor_record
+from reshare.models import Reshare, ShareReport
 from reshare.possession import messages
+from reshare.rule.types import Kind, Receipt
 from tests.decided import confirm
 from tests.reshare.ledger.checkpoints import pending_reshare
 from tests.reshare.possession.scene import deletion_at, row_at
@@ -29,6 +37,21 @@ def challenged(sites, rows):
     assert deletion_at(sites, rows, "a").held == "confirmation"
 
 
+@pytest.fixture
+def answered(sites, rows):
+    """Let a confirm, and d answer its challenge. Nobody has read the answer."""
+    confirm(row_at(sites, rows, "a"))
+    assert worker.run_next_session("protocol")
+    services.wake(row_at(sites, rows, "d").session)
+    assert worker.run_next_session("protocol")
+
+
+def claimed_at(sites, rows, name):
+    """Return a vertex's session and its lease."""
+    services.wake(row_at(sites, rows, name).session)
+    return claim(["reshare"])
+
+
 def snapshots_of_one_turn(sites, rows, name, monkeypatch):
     """Wake a vertex's session, run it until it is parked, and return how often it has read its key's state."""
     taken, take = [], executor.take_snapshots
@@ -44,16 +67,48 @@ def test_turn_without_a_step_takes_one_snapshot(sites, rows, monkeypatch, name):
     assert snapshots_of_one_turn(sites, rows, name, monkeypatch) == 1
 
 
+@pytest.mark.usefixtures("challenged")
+def test_turn_without_a_new_receipt_leaves_the_deletion_table_alone(sites, rows, monkeypatch):
+    updates = []
+    monkeypatch.setattr(deletions, "update_from_receipts", lambda *arguments: updates.append(arguments))
+    assert snapshots_of_one_turn(sites, rows, "d", monkeypatch) == 1
+    assert updates == []
+
+
+def test_own_vote_to_abort_reaches_the_deletion_table_without_its_receipt(sites, rows):
+    row = row_at(sites, rows, "b")
+    record = acceptor_record.read(bytes(row.identity.public), bytes(row.gid))
+    vote = Receipt(Kind.ABORTED, bytes(row.identity.public), bytes(row.rid), row.k, bytes(row.digest))
+    [snapshot] = executor.take_snapshots([(vote.party, bytes(row.gid))])
+    view = replace(snapshot.view, acceptor=record._replace(issued=record.issued | {vote}))
+    status.update_status(replace(snapshot, view=view))
+    assert deletion_at(sites, rows, "b").state == "aborted"
+
+
+def test_description_without_receipts_lists_the_new_shares(sites, rows):
+    row = row_at(sites, rows, "b")
+    for model in (StoredReceipt, Holding):
+        model.objects.all().delete()
+    Reshare.objects.update(receipts_applied=0)
+    [snapshot] = executor.take_snapshots([(bytes(row.identity.public), bytes(row.gid))])
+    status.update_status(snapshot)
+    assert Holding.objects.filter(kind="parked", ended_at=None).count() == 2
+
+
+@pytest.mark.usefixtures("answered")
 def test_answer_to_another_partys_challenge_causes_no_further_snapshot(sites, rows):
-    confirm(row_at(sites, rows, "a"))
-    assert worker.run_next_session("protocol")
-    joiner = row_at(sites, rows, "d")
-    party = joiner.identity.public
-    services.wake(joiner.session)
-    assert worker.run_next_session("protocol")
-    services.wake(row_at(sites, rows, "b").session)
-    assert not receipt_exchange.exchange_receipts(*claim(["reshare"]), wait=0).has_reports
+    party = row_at(sites, rows, "d").identity.public
+    assert not receipt_exchange.exchange_receipts(*claimed_at(sites, rows, "b"), wait=0).has_reports
     assert ShareReport.objects.get(party=party).reported_at is not None
+
+
+@pytest.mark.usefixtures("answered")
+@pytest.mark.parametrize(("name", "stays_woken"), [("a", False), ("b", True)], ids=["the asker", "another party"])
+def test_notification_is_dropped_only_if_the_worker_will_read_everything_again(sites, rows, name, stays_woken):
+    session, lease = claimed_at(sites, rows, name)
+    services.room_messages(rooms=[session.room])
+    assert receipt_exchange.exchange_receipts(session, lease, wait=0).has_reports is not stays_woken
+    assert ProtocolSession.objects.get(id=session.id).woken is stays_woken
 
 
 def test_order_takes_effect_while_the_relay_is_down(sites, rows):
@@ -92,6 +147,19 @@ def test_challenge_ends_a_joiners_wait_for_receipts(sites, rows, waits):
     [entry] = receipt_exchange.exchange_receipts(*claim(["reshare"]), wait=60).entries
     assert isinstance(messages.parse(entry), messages.Challenge)
     assert len(waits) == 1
+
+
+@pytest.mark.usefixtures("answered")
+def test_message_without_news_does_not_park_a_session_while_the_relay_expects_it_back(sites, rows, waits, monkeypatch):
+    monkeypatch.setattr(worker, "SETTLE_WAIT", 60.0)
+    session, lease = claimed_at(sites, rows, "b")
+    waits.clear()
+    further = []
+    monkeypatch.setattr(failover, "further_relays", lambda session: further.append(session) or [])
+    assert not worker._exchange(session, handler_of(session), lease)
+    first, second = waits
+    assert 0 < second < first
+    assert len(further) == 1
 
 
 def test_last_party_to_settle_waits_for_nobody(sites, rows, waits):
