@@ -71,6 +71,11 @@ def fail_if_stopped_later() -> None:
     execute_later("SELECT 1 / (count(*) = 0)::int AS is_running FROM keys_stop")
 
 
+def last_event_with_time() -> tuple[int, bytes, datetime] | None:
+    """Return the number, hash and time of the last event, or None if the database has none."""
+    return next(iter(fetch("SELECT seq, hash, time FROM audit_event ORDER BY seq DESC LIMIT 1")), None)
+
+
 def last_event_of(actions: Iterable[str]) -> tuple[int, bytes] | None:
     """Return the number and hash of the last event with one of these actions. Read one index entry for each action."""
     # With `action = kind`, PostgreSQL may walk back through the whole log. Only `event_by_action` has this order.

@@ -7,6 +7,7 @@ verifier read the fact about snapshots, but the commit rule reads no claim.
 from collections import defaultdict
 from collections.abc import Collection
 from datetime import timedelta
+from functools import cache
 from uuid import UUID, uuid4
 
 from celery import shared_task
@@ -57,11 +58,15 @@ def _send_claims() -> None:
     wanted = Q(peer_id__in=[peer.id for peer in peers.values()], created_at__gt=Now() - GIVE_UP_AFTER)
     QueuedClaim.objects.filter(~wanted, due_at__lte=Now()).delete()
     again_at = Now() + age_backoff_expression((Now() - F("created_at")) / 4, timedelta(seconds=30), timedelta(hours=1))
+    letters = []
     for peer in peers.values():
         topic, queued = uuid4(), QueuedClaim.objects.filter(peer_id=peer.id)
         if due := claim_due(queued, "share_id", limit=MAX_LISTED, topic=topic, due_at=again_at):
-            claims = _signed_claims([share_id for (share_id,) in due])
-            send_if_possible(peer.name, WhichParties(topic, {}, CURSOR, erasures=claims))
+            letters.append((peer.name, topic, frozenset(share_id for (share_id,) in due)))
+    # Most peers get the same claims. An answer deletes the claimed rows, so the facts must be read after all of them.
+    signed = cache(_signed_claims)
+    for name, topic, share_ids in letters:
+        send_if_possible(name, WhichParties(topic, {}, CURSOR, erasures=signed(share_ids)))
 
 
 def _signed_claims(share_ids: Collection[UUID]) -> list[Claim]:

@@ -18,7 +18,7 @@ from audit import services as audit
 from audit.models import Event
 from audit.selectors import log_contains
 from audit.services import revived
-from keys import catch_up, clock
+from keys import catch_up, clock, queries
 from keys.models import LostPeriod, Node, Stop
 from keys.notifications.messages.sending import recall
 from keys.signals import database_restored
@@ -48,12 +48,12 @@ def check_log() -> bool:
     journal = keystore().journal
     stored = {name: data for name in (LAST, RULES, HEAD) if (data := journal.read(name)) is not None}
     # Read this before the comparison, so that a failover in between can't hide a loss.
-    last = Event.objects.order_by("-seq").values_list("seq", "hash", "time").first()
+    last = queries.last_event_with_time()
     marks = {name: msgspec.msgpack.decode(data, type=_Last if name == LAST else _Mark) for name, data in stored.items()}
     if lost := [mark for mark in marks.values() if mark.seq and not log_contains(mark.seq, mark.hash)]:
         with database_lock(_LOCK):
             _record(lost, known if isinstance(known := marks.get(LAST), _Last) else None)
-    if last is None or (now := msgspec.msgpack.encode(_Last(last[0], bytes(last[1]), last[2]))) == stored.get(LAST):
+    if last is None or (now := msgspec.msgpack.encode(_Last(*last))) == stored.get(LAST):
         return True
     try:
         journal.swap(LAST, stored.get(LAST), now)

@@ -141,6 +141,23 @@ def test_only_a_newer_claim_by_the_shares_own_vertex_is_stored(sites):
 
 
 @pytest.mark.long
+def test_change_during_a_slow_letter_reaches_every_peer(sites, monkeypatch):
+    sites.generate()
+    sites.delete_share("a")
+    send = erasures.send_if_possible
+
+    def send_while_another_worker_queues_a_change(*letter):
+        monkeypatch.setattr(erasures, "send_if_possible", send)
+        Erasure.objects.update(memory_cleared_at=THEN, is_only_reported=False)
+        erasures._queue_changes({peer.name: peer for peer in Peer.objects.all()})
+        send(*letter)
+
+    monkeypatch.setattr(erasures, "send_if_possible", send_while_another_worker_queues_a_change)
+    announce(sites, "a")
+    announce(sites, "a")
+    assert [listed(sites, name) for name in "bc"] == [[("a", True, "done", "not_covered")]] * 2
+
+
 def test_discarded_and_deleted_shares_are_listed_and_share_a_letter(sites, monkeypatch):
     sites.generate("ab")
     sites.vote(sites.deal("ab"), "ab", abort)
