@@ -74,7 +74,7 @@ def store_shares(
 
 def store_declaration(generation: Generation, encoded: bytes, declared: Declaration, *, source: Source) -> bool:
     """Record a declaration and its event. Return False if the same or a later one is stored, or if it doesn't count."""
-    place = generation.key_id, declared.gid, declared.party, declared.kind
+    place = _place_of(generation, declared)
     if declared.file is not None and source is Source.RECEIVED and queries.has_serial(*place, declared.serial):
         return False  # each DELETED receipt brings one again, and checking its vertex costs more
     is_own = source is Source.JOURNAL and declared.witness is None
@@ -219,7 +219,14 @@ def _admit_file(generation: Generation, declared: Declaration, row: Holding) -> 
         files.filter(serial__lt=row.serial).update(serial=row.serial)
         files.filter(file_state=FileState.READABLE).update(file_state=FileState.UNREADABLE)
     row.file_state, row.uncopied, row.dispute = FileState.PENDING.value, False, ""
+    if row.serial and declared.destroyed_at is not None and not queries.has_serial(*_place_of(generation, declared), 0):
+        row.declaration = row.ended_at = None  # so that peers send the deletion again, until it counts
+        queries.upsert_declared(generation, row, is_own=False)
     return declared.destroyed_at is None
+
+
+def _place_of(generation: Generation, declared: Declaration) -> tuple[UUID, bytes, bytes, str]:
+    return generation.key_id, declared.gid, declared.party, declared.kind
 
 
 def _own_rows(party: bytes, gid: bytes, kind: str) -> QuerySet[Holding]:

@@ -11,7 +11,7 @@ from audit.declarations import Declaration, FileState, FileStatement
 from audit.models import Holding
 from keys import vertex_identity
 from keys.receipts.file_signers import with_file_signature
-from keys.shares import copies
+from keys.shares import copies, holdings
 from mpc.identity import Identity
 from reshare.backups import news
 from tests.reshare.ledger.automatic import backups, full, order_deletion, refresh, report_at, shares_in, usable
@@ -106,6 +106,27 @@ def test_holder_with_a_fast_clock_can_withdraw_its_file(
     full.remove("a")
     backups.settle()
     assert backups.files("ab") == {"a": [1, 2], "b": [1]}
+
+
+def test_deletion_by_a_fast_clock_outranks_a_read_back_that_arrives_later(backups, sites, monkeypatch, settings):
+    backups.enable("ab")
+    share = sites.at("b").share
+    about = share.identity, copies.generation_of(share)
+    with transaction.atomic():
+        delayed = copies.declare_file(*about, FileState.READABLE)
+        set_clock_of_b_ahead(monkeypatch, settings)
+        deleted = copies.declare_file(*about, FileState.DELETED)
+    sites.become("a")
+    file = Holding.objects.filter(party=share.identity.public, kind="automatic")
+    assert file.delete()[0] == 1
+    news.take([deleted, delayed])
+    assert file.values_list("file_state", "ended_at", "declaration").get() == ("pending", None, None)
+    backups.settle()
+    sites.become("a")
+    assert file.get().file_state == "pending"
+    monkeypatch.setattr(holdings, "is_from_future", lambda _: False)
+    news.take([deleted])
+    assert file.get().file_state == "deleted"
 
 
 def test_holder_with_a_fast_clock_does_not_look_as_if_it_had_no_backup(backups, sites, full, monkeypatch, settings):
