@@ -12,18 +12,17 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import partial
-from math import sqrt
 from pathlib import Path
-from statistics import mean, stdev
+from statistics import mean
 
 from cluster.cluster import UNLIMITED, Cluster
 from cluster.peers import VertexShare, call, introduce, listed, make_key, new_user, wait_for_names, wait_until
 from cluster.vertex import Vertex
 from tests.tools.bench import processes
-from tests.tools.bench.figures import Figure, say
+from tests.tools.bench.figures import Figure, say, standard_error
 
 PARTIES = 3
-CASES = ((1, 12), (8, 3))  # the keys that are refreshed one after the other in a turn, and the number of turns
+CASES = ((1, 20), (8, 3))  # the keys that are refreshed one after the other in a turn, and the number of turns
 BAR = 1.1
 _TAIL = 16.0  # seconds after a turn's last refresh, in which the files are replaced
 _LATE_WORK = 20.0  # further seconds after the last turn, because the reports about erasures follow half a minute later
@@ -84,10 +83,10 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
 
 
 def _ratio(count: int, with_backups: Sequence[float], without: Sequence[float]) -> Figure:
-    extra = [(more - less) / mean(without) for more, less in zip(with_backups, without, strict=True)]
-    details = {"with_ms": 1000 * mean(with_backups), "without_ms": 1000 * mean(without), "n": count * len(extra)}
-    details["standard error"] = stdev(extra) / sqrt(len(extra))
-    return Figure(f"CPU of a refresh with backups, {count} in a row", 1 + mean(extra), "times", BAR, details)
+    details = {"with_ms": 1000 * mean(with_backups), "without_ms": 1000 * mean(without), "n": count * len(without)}
+    details["standard error"] = standard_error(with_backups, without)
+    ratio = mean(with_backups) / mean(without)
+    return Figure(f"CPU of a refresh with backups, {count} in a row", ratio, "times", BAR, details)
 
 
 def _start_like(cluster: Cluster, stack: ExitStack) -> _Side:

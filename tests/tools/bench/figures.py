@@ -1,6 +1,7 @@
 """Measured figures, printed as lines of JSON."""
 
 import json
+import math
 import statistics
 import sys
 from collections.abc import Sequence
@@ -47,6 +48,13 @@ def quantile(values: Sequence[float], share: float) -> float:
     if share == 0.5:
         return statistics.median(values)
     return statistics.quantiles(values, n=100, method="inclusive")[round(100 * share) - 1]
+
+
+def standard_error(values: Sequence[float], bases: Sequence[float]) -> float:
+    """Return the standard error of the ratio of two means, whose values were measured in pairs."""
+    ratio = sum(values) / sum(bases)
+    residuals = [value - ratio * base for value, base in zip(values, bases, strict=True)]
+    return statistics.stdev(residuals) / statistics.mean(bases) / math.sqrt(len(residuals))
 
 
 def say(line: str) -> None:

@@ -7,18 +7,19 @@ Costs are sums over a side's vertices, less its idle load.
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import cache
 from statistics import mean, median
 
 from cluster.caller import Party
 from tests.tools.bench import queries
-from tests.tools.bench.figures import Figure, say
+from tests.tools.bench.figures import Figure, say, standard_error
 from tests.tools.bench.rest import until
 from tests.tools.bench.sides import PARTIES, Side, Usage
 
 ABORTS, EARLIER_ABORTS = 20, 4  # an earlier commit may not survive more
 WAITING, DUE = 50, 6  # keys
-RESHARES = 8
+RESHARES = 16
 WINDOW = 60.0  # seconds in which a load is measured
 FOLLOW_UP = 16.0  # seconds after a reshare's end in which its follow-up tasks and letters count too
 CHECKED_WITHIN = 70.0  # seconds between two checks of the waiting reshares, at most
@@ -114,7 +115,9 @@ def reshare(earlier: Side, now: Side) -> Iterator[Figure]:
                     side.complete(holders)
     for name, costs in ("reshare", direct), ("reshare with follow-up", whole):
         before, after = (costs[side][1:] for side in sides)  # the first one warms the processes up
-        yield _ratio(f"{name}, cpu seconds", mean(each.cpu for each in before), mean(each.cpu for each in after), 1.0)
+        cpu_before, cpu_after = ([each.cpu for each in used] for used in (before, after))
+        figure = _ratio(f"{name}, cpu seconds", mean(cpu_before), mean(cpu_after), 1.0)
+        yield replace(figure, more=figure.more | {"standard error": standard_error(cpu_after, cpu_before)})
         yield _ratio(f"{name}, statements", *(median(each.statements for each in used) for used in (before, after)))
 
 
