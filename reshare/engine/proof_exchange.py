@@ -4,7 +4,7 @@ A party reads its shares back, answers the challenges that are due (`answers`), 
 (`challenges`), and collects what its rooms must have. `inbox` stores what arrives.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from reshare.engine import challenges
 from reshare.engine.answers import answer_challenges, due_among
@@ -62,7 +62,7 @@ def _exchange_new(row: Reshare, snapshot: Snapshot) -> bool:
     if row.wants_proofs:
         Reshare.objects.filter(id=row.id).update(wants_proofs=False)
     unasked = (report for report in records.reports if report.party == topic.me)
-    _send(topic, snapshot, [*_signed(unasked), *_for_room(own, stored.values())], due, has_news=has_news)
+    _send(topic, snapshot, [*_signed(unasked), *_own_challenge(own)], stored.values(), due, has_news=has_news)
     return bool(due) or row.wants_proofs
 
 
@@ -114,7 +114,7 @@ def _exchange_old(snapshot: Snapshot, *, is_asked: bool) -> None:
         own, has_news = asked, True
     # The others' reports are passed on too, because a holder that has lost a share may not stay to repeat its own.
     losses = _signed(reports_about([topic.gid]))
-    _send(topic, snapshot, [*losses, *_for_room(own, stored.values())], due, has_news=has_news)
+    _send(topic, snapshot, [*losses, *_own_challenge(own)], stored.values(), due, has_news=has_news)
 
 
 def _vouch_for_old(topic: Topic, snapshot: Snapshot, due: list[ProofChallenge]) -> bool:
@@ -139,11 +139,19 @@ def _signed(known: Iterable[ShareReport]) -> Iterator[bytes]:
     return (bytes(report.message) for report in known if report.message)
 
 
-def _for_room(own: ProofChallenge | None, others: Iterable[ProofChallenge]) -> Iterator[bytes]:
-    """Yield this party's challenge and answers, and the challenges and answers that came by letter."""
-    if own is not None and own.message:
-        yield bytes(own.message)
+def _own_challenge(own: ProofChallenge | None) -> list[bytes]:
+    return [bytes(own.message)] if own is not None and own.message else []
+
+
+def _answers_for(row: Reshare, others: Iterable[ProofChallenge]) -> Iterator[bytes]:
+    """Yield this party's answers to an attempt's parties, and the challenges and answers that came by letter.
+
+    The joiners of other attempts get their answers in their own rooms.
+    """
+    parties = {*row.old_parties, *row.new_parties}
     for challenge in others:
+        if not challenge.letters and bytes(challenge.party).hex() not in parties:
+            continue
         if challenge.letters <= MAX_POSTED:
             messages = (challenge.message if challenge.letters else None, challenge.answer)
             yield from (bytes(message) for message in messages if message)
@@ -151,11 +159,17 @@ def _for_room(own: ProofChallenge | None, others: Iterable[ProofChallenge]) -> I
 
 
 def _send(
-    topic: Topic, snapshot: Snapshot, messages: list[bytes], due: list[ProofChallenge], *, has_news: bool
+    topic: Topic,
+    snapshot: Snapshot,
+    messages: list[bytes],
+    others: Collection[ProofChallenge],
+    due: list[ProofChallenge],
+    *,
+    has_news: bool,
 ) -> None:
-    """Queue these messages for the topic's rooms. If there are new ones, have workers write letters."""
+    """Queue these messages and the answers to `others` for the topic's rooms. With news, have workers write letters."""
     for row in topic.rows:
-        snapshot.messages.setdefault(bytes(row.rid or b""), []).extend(messages)
+        snapshot.messages.setdefault(bytes(row.rid or b""), []).extend([*messages, *_answers_for(row, others)])
         if has_news and row.session_id is not None and row.ended_at is None:
             snapshot.unposted.add(bytes(row.rid or b""))
     has_outsiders = any(outside_parties(row) & topic.holders for row in topic.rows if row.ended_at is None)

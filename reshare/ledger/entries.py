@@ -210,17 +210,18 @@ class GenerationEvidence:
         )
         return TH("drill days", msgspec.msgpack.encode(days)).hex() if days else ""
 
-    def entries(self, *, with_open: bool = False) -> Iterator[LedgerEntry]:
+    def entries(self, *, with_open: bool = False, with_cleared: bool = True) -> Iterator[LedgerEntry]:
         """Yield the evidence, in the order in which another vertex needs it.
 
         The attempt that has made this generation comes first while a party may not know that its share is active.
-        `with_open` adds the attempts without an outcome.
+        `with_open` adds the attempts without an outcome, and `with_cleared` keeps those that have left nothing.
         """
         making = Reshare.objects.filter(identity=self.key_id, new_gid=self.gid, ended_at=None)
         for row in making.exclude(completed_at=None).defer("hellos"):
             rid = bytes(row.rid or b"")
             yield _entry_of(row, dict(receipts.find(rid)), preimages.stored_preimage(rid))
-        rows = [*self.decided, *(self._open if with_open else ())]
+        rows = [row for row in self.decided if with_cleared or row.new_gid not in self.cleared]
+        rows += self._open if with_open else []
         known = [] if self.facts.completed else signed_reports(*rows)
         for row in rows:
             reports = [bytes(report.message or b"") for report in known if bytes(report.gid) in (row.gid, row.new_gid)]

@@ -15,10 +15,15 @@ _MAX_BYTES = 900_000  # of one message
 
 
 def messages_for(row: Reshare) -> list[bytes]:
-    """Return the ledger's messages for an attempt's room."""
+    """Return the ledger's messages for an attempt's room.
+
+    The joiners of an aborted attempt inherit nothing more. Otherwise each of several aborted attempts would send all
+    news about the others to its joiners, and keep them from the proofs that end it.
+    """
     found = queries.entries_for_room(row)
     has_joiners = row.old_share_id is not None and not set(row.new_parties) <= set(row.old_parties)
-    return [*_declarations(row, found), *_inheritance(row, found.earlier_origins if has_joiners else [])]
+    origins = found.earlier_origins if has_joiners and row.state != Reshare.State.ABORTED else []
+    return [*_declarations(row, found), *_inheritance(row, origins)]
 
 
 def _declarations(row: Reshare, found: queries.RoomEntries) -> list[bytes]:
@@ -32,9 +37,14 @@ def _declarations(row: Reshare, found: queries.RoomEntries) -> list[bytes]:
 
 
 def _inheritance(row: Reshare, origins: list[bytes]) -> list[bytes]:
-    """Return the entries about earlier generations with holdings, which the parties that join must know."""
+    """Return the entries about earlier generations with holdings, which the parties that join must know.
+
+    Of the other attempts to replace the same shares, they need only those that have left something.
+    """
     messages = (
-        msgspec.msgpack.encode(entry) for gid in origins for entry in GenerationEvidence(row.identity_id, gid).entries()
+        msgspec.msgpack.encode(entry)
+        for gid in origins
+        for entry in GenerationEvidence(row.identity_id, gid).entries(with_cleared=gid != row.gid)
     )
     return [message for message in messages if len(message) <= _MAX_BYTES]
 

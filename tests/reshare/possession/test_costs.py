@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+import msgspec
 import pytest
 
 from audit.models import Holding
@@ -13,10 +14,12 @@ from keys.sessions.lease import claim
 from relay.client import RelayUnavailable
 from reshare.engine import deletions, executor, status
 from reshare.evidence import acceptor_record
-from reshare.models import Reshare, ShareReport
+from reshare.ledger import rooms
+from reshare.ledger.entries import LedgerEntry
+from reshare.models import ProofChallenge, Reshare, ShareReport
 from reshare.possession import messages
 from reshare.rule.types import Kind, Receipt
-from tests.decided import confirm
+from tests.decided import abort, confirm
 from tests.reshare.ledger.checkpoints import pending_reshare
 from tests.reshare.possession.scene import deletion_at, row_at
 
@@ -109,6 +112,43 @@ def test_notification_is_dropped_only_if_the_worker_will_read_everything_again(s
     services.room_messages(rooms=[session.room])
     assert receipt_exchange.exchange_receipts(session, lease, wait=0).has_reports is not stays_woken
     assert ProtocolSession.objects.get(id=session.id).woken is stays_woken
+
+
+@pytest.fixture
+def attempts(sites):
+    """Two attempts with different joiners. The first is aborted while its joiner c is down, and the second is open.
+
+    An earlier attempt has left nothing.
+    """
+    sites.generate("ab")
+    sites.vote(sites.deal("ab"), "ab", abort)
+    first = sites.deal("abc")
+    sites.down.add("c")
+    sites.vote(first, "ab", abort)
+    return first, sites.deal("abd")
+
+
+def test_joiner_inherits_only_attempts_with_parked_shares_and_only_until_its_own_is_aborted(sites, attempts):
+    _, second = attempts
+
+    def descriptions():
+        posted = rooms.messages_for(row_at(sites, second, "a"))
+        return [message for message in posted if msgspec.msgpack.decode(message, type=LedgerEntry).preimage]
+
+    assert len(descriptions()) == 1
+    sites.down.add("d")
+    sites.vote(second, "ab", abort)
+    assert descriptions() == []
+
+
+def test_answer_to_a_joiner_goes_only_to_its_own_room(sites, attempts):
+    sites.down.clear()
+    sites.run(rooms=2)
+    first, second = (row_at(sites, rows, "a") for rows in attempts)
+    [joiner] = set(first.new_parties) - set(first.old_parties)
+    answer = ProofChallenge.objects.get(subject=first.gid, party=bytes.fromhex(joiner)).answer
+    posted = executor.advance(bytes(first.identity.public), bytes(first.gid)).messages
+    assert [answer in posted[row.rid] for row in (first, second)] == [True, False]
 
 
 def test_order_takes_effect_while_the_relay_is_down(sites, rows):
