@@ -9,7 +9,6 @@ from typing import Any
 from reshare.evidence.counting import attempt_of, held_rule_receipts
 from reshare.models import Reshare
 from reshare.possession.old_quorum import old_quorum_now
-from reshare.protocol.queries import begun_attempts
 from reshare.rule import facts as reading
 from reshare.rule.facts import Facts
 from reshare.rule.types import Attempt, Kind, Mode, Receipt
@@ -63,7 +62,9 @@ def options_for(row: Reshare) -> RecoveryOptions | None:
     """Return the recovery options of an attempt whose outcome is open. Return None for any other attempt."""
     if row.rid is None or row.state not in Reshare.OPEN:
         return None
-    rows = begun_attempts(row.identity_id, bytes(row.gid or b""))
+    rows = Reshare.objects.filter(identity_id=row.identity_id, gid=row.gid, rid__isnull=False).select_related(
+        "identity"
+    )
     attempts = {bytes(attempt_row.rid or b""): attempt_of(attempt_row) for attempt_row in rows}
     receipts = [
         receipt for attempt_row in rows for receipt in held_rule_receipts(bytes(attempt_row.rid or b""), attempt_row)
